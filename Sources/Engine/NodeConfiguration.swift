@@ -118,6 +118,11 @@ public struct NodeConfiguration: Sendable {
         /// Replies are sent before the records that they depend on are written to disk (violates
         /// D1).
         case repliesBeforePersist
+        /// A single node writes the keys of a transaction one by one (violates design decision
+        /// 0061).
+        case unbatchedTransactions
+        /// A node that stops after a failed sync still writes a checkpoint (violates D1).
+        case checkpointAfterFailedSync
         /// A record that another owner lacks is treated as deleted, although no tombstone exists.
         case absenceDeletes
     }
@@ -156,6 +161,8 @@ public struct NodeLimits: Sendable {
     public var eviction = NodeEviction.noeviction
     /// Number of evictions remembered per partition; nil for as many as memory allows.
     package var evictionHistorySize: Int?
+    /// Whether reads and writes may take the fast path. The simulator disables it in some runs.
+    package var allowsFastPath = true
     /// Maximum number of operations waiting for replies from other replicas. Default: 65,536.
     public var maxPendingOperations = 65_536
     /// Maximum bytes of records held by operations that wait for other replicas. Default: 256 MiB.

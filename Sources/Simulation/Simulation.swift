@@ -1,10 +1,12 @@
 import GrepvineDistCore
 package import GrepvineEngine
 
-/// Options for a simulation run. Only `plantedBug`, a deliberate bug that the checks should catch,
-/// changes what happens for a given seed.
+/// Options for a simulation run. Only `revision` and `plantedBug`, a deliberate bug that the checks
+/// should catch, change what happens for a given seed.
 package struct SimulationOptions: Sendable {
     package var plantedBug: NodeConfiguration.PlantedBug?
+    /// The revision of the mapping from seeds to plans.
+    package var revision = SimulationPlan.latestRevision
     /// Whether to record a readable log of the run.
     package var keepsTrace = false
 
@@ -34,6 +36,8 @@ package struct SimulationReport: Sendable {
     package let retries: Int
     /// Number of injected faults, by name.
     package let faults: [String: Int]
+    /// How often each kind of run, operation and rare outcome occurred, by name.
+    package let coverage: [String: Int]
     package let steps: Int
     package let virtualTime: Duration
     package let trace: [String]
@@ -44,11 +48,13 @@ package enum Simulation {
     package static func run(
         seed: UInt64, options: SimulationOptions = SimulationOptions()
     ) -> SimulationReport {
-        let simulator = Simulator(SimulationPlan(seed: seed), options: options)
+        let plan = SimulationPlan(seed: seed, revision: options.revision)
+        let simulator = Simulator(plan, options: options)
         simulator.runAll()
         var faults: [String: Int] = [:]
         for (fault, count) in simulator.faultCounts { faults[fault.rawValue] = count }
         faults["blackout"] = simulator.blackouts
+        faults["failed sync"] = simulator.failedSyncs
         faults["lost message"] = simulator.network.lost
         faults["duplicated message"] = simulator.network.duplicated
         faults["evicted value"] = simulator.evictions
@@ -60,17 +66,18 @@ package enum Simulation {
             greps: simulator.greps, checkedGreps: simulator.checkedGreps,
             transfers: simulator.ledger.history.transferCount,
             jobs: simulator.ledger.jobs.dequeuedCount, retries: simulator.retries,
-            faults: faults, steps: simulator.steps,
+            faults: faults, coverage: simulator.coverage, steps: simulator.steps,
             virtualTime: .nanoseconds(simulator.now), trace: simulator.trace.lines)
     }
 }
 
 extension Simulator {
-    private static let second: Int64 = 1_000_000_000
+    static let second: Int64 = 1_000_000_000
 
     /// Runs all phases: cluster formation, workload under faults, healing, quiescence and final
     /// checks.
     func runAll() {
+        countKindOfRun()
         for machine in machines { start(machine.index) }
         if plan.formsUnderFaults { beginFaults() }
         wait(until: "the cluster to form", atMost: 30) { simulator in
@@ -81,18 +88,29 @@ extension Simulator {
             beginFaults()
         }
         beginClients()
+        beginRedisClients()
         run(until: now + plan.faultPhaseDuration.wholeNanoseconds)
         endFaults()
         // The workload continues briefly while the cluster heals.
         run(until: now + Self.second)
         areClientsEnabled = false
         run(until: now + 3 * Self.second)
+        deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
         runFinalReads()
+        checkRedisHistory()
+    }
+
+    private func countKindOfRun() {
+        if plan.nodes == 1 { count("run on one node") }
+        if plan.hasRedisClients { count("run with Redis clients") }
+        if plan.hasDirectClients { count("run with direct clients") }
+        if plan.fullMemory != nil { count("run with full memory") }
+        if !plan.allowsFastPath { count("run without fast path") }
     }
 
     /// Runs until the condition is true. A timeout is reported as a liveness violation.
-    private func wait(until goal: String, atMost seconds: Int64, _ condition: (Simulator) -> Bool) {
+    func wait(until goal: String, atMost seconds: Int64, _ condition: (Simulator) -> Bool) {
         let end = now + seconds * Self.second
         while !condition(self) {
             guard now < end else {

@@ -10,6 +10,7 @@ struct UsageError: Error {
 struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
+                            [--revision N]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
         """
@@ -18,6 +19,7 @@ struct Arguments: Sendable {
     /// Number of simulations to run in parallel.
     private(set) var jobs = 2
     private(set) var plantedBug: NodeConfiguration.PlantedBug?
+    private(set) var revision = SimulationPlan.latestRevision
     private(set) var isVerbose = false
     private(set) var isHelp = false
 
@@ -28,6 +30,7 @@ struct Arguments: Sendable {
             case "--seed", "--seeds": seeds = try Self.seeds(Self.value(of: argument, &arguments))
             case "--jobs": jobs = try Self.count(Self.value(of: argument, &arguments))
             case "--planted-bug": plantedBug = try Self.bug(Self.value(of: argument, &arguments))
+            case "--revision": revision = try Self.revision(Self.value(of: argument, &arguments))
             case "--verbose", "-v": isVerbose = true
             case "--help", "-h": isHelp = true
             default: throw UsageError(text: "unknown argument \(argument)")
@@ -76,6 +79,14 @@ struct Arguments: Sendable {
         return numbers
     }
 
+    private static func revision(_ text: String) throws(UsageError) -> Int {
+        let latest = SimulationPlan.latestRevision
+        guard let revision = Int(text), (1...latest).contains(revision) else {
+            throw UsageError(text: "invalid revision '\(text)': expected 1 to \(latest)")
+        }
+        return revision
+    }
+
     private static func bug(_ text: String) throws(UsageError) -> NodeConfiguration.PlantedBug {
         if let bug = NodeConfiguration.PlantedBug(rawValue: text) { return bug }
         let names = NodeConfiguration.PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")
@@ -93,6 +104,7 @@ struct Arguments: Sendable {
               --seeds A..B        run a range of seeds (default: 1..200)
               --jobs N            number of seeds to run in parallel (default: 2)
               --planted-bug NAME  enable a deliberate bug to verify that the checkers find it
+              --revision N        derive plans from seeds as this older revision did
               --verbose           print the trace of every run
 
             See grepvine-sim membership --help for experiments with the gossip protocol.

@@ -21,18 +21,24 @@ struct SimulationRunner {
     private var steps = 0
     private var virtualTime = Duration.zero
     private var faults: [String: Int] = [:]
+    private var coverage: [String: Int] = [:]
     private var lastHash: UInt64 = 0
 
     init(_ arguments: Arguments) { self.arguments = arguments }
+
+    private func options(keepsTrace: Bool) -> SimulationOptions {
+        var options = SimulationOptions()
+        options.plantedBug = arguments.plantedBug
+        options.revision = arguments.revision
+        options.keepsTrace = keepsTrace
+        return options
+    }
 
     /// Runs a simulation for each seed and returns the exit code: 0 if all passed, 1 if any
     /// violated an invariant. If a bug was planted to test the checks, no new seed starts after the
     /// first violation.
     mutating func run() async -> Int32 {
-        var options = SimulationOptions()
-        options.plantedBug = arguments.plantedBug
-        options.keepsTrace = arguments.isVerbose
-        let runOptions = options
+        let runOptions = options(keepsTrace: arguments.isVerbose)
         await withTaskGroup(of: SimulationReport.self) { group in
             var seeds = arguments.seeds.makeIterator()
             for _ in 0..<arguments.jobs {
@@ -60,6 +66,7 @@ struct SimulationRunner {
         virtualTime += report.virtualTime
         lastHash = report.traceHash
         faults.merge(report.faults, uniquingKeysWith: +)
+        coverage.merge(report.coverage, uniquingKeysWith: +)
         if !report.violations.isEmpty { reportFailure(report) }
         if report.violations.isEmpty, arguments.isVerbose { printToStandardError(report.trace) }
         if runs % 50 == 0 {
@@ -71,10 +78,7 @@ struct SimulationRunner {
         failures.append(report.seed)
         var trace = report.trace
         if trace.isEmpty, failures.count == 1, isReplay {
-            var options = SimulationOptions()
-            options.plantedBug = arguments.plantedBug
-            options.keepsTrace = true
-            trace = Simulation.run(seed: report.seed, options: options).trace
+            trace = Simulation.run(seed: report.seed, options: options(keepsTrace: true)).trace
         }
         printToStandardError(trace)
         printToStandardError(["seed \(report.seed) with \(report.nodes) nodes:"])
@@ -86,7 +90,9 @@ struct SimulationRunner {
 
     private func replayCommand(_ seed: UInt64) -> String {
         let bug = arguments.plantedBug.map { " --planted-bug \($0.rawValue)" } ?? ""
-        return "grepvine-sim --seed \(seed)\(bug)"
+        let isLatest = arguments.revision == SimulationPlan.latestRevision
+        let revision = isLatest ? "" : " --revision \(arguments.revision)"
+        return "grepvine-sim --seed \(seed)\(revision)\(bug)"
     }
 
     private func summarize() {
@@ -97,12 +103,16 @@ struct SimulationRunner {
                 + " \(virtualTime.components.seconds) s of virtual time, \(steps) events,"
                 + " \(calls) operations (\(succeeded) succeeded, \(retries) retried),"
                 + " \(greps) greps; \(failures.count) failed")
-        let names = faults.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }
-        print("faults: " + names.joined(separator: ", "))
+        print("faults: \(Self.list(faults))")
+        if !coverage.isEmpty { print("coverage: \(Self.list(coverage))") }
         if isReplay { print("trace \(String(lastHash, radix: 16))") }
         guard let first = failures.sorted().first else { return }
         let seeds = failures.sorted().prefix(50).map(String.init).joined(separator: " ")
         print("failed seeds: \(seeds)\nreplay the first: \(replayCommand(first))")
+    }
+
+    private static func list(_ counts: [String: Int]) -> String {
+        counts.sorted { $0.key < $1.key }.map { "\($0.value) × \($0.key)" }.joined(separator: ", ")
     }
 
     private func printToStandardError(_ lines: [String]) {

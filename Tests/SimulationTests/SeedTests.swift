@@ -14,17 +14,27 @@ struct SeedTests {
     }
 
     @Test("all invariants hold for every seed that once failed", arguments: Self.regressionSeeds)
-    func regressions(_ seed: UInt64) {
-        #expect(Simulation.run(seed: seed).violations == [], "replay: grepvine-sim --seed \(seed)")
+    func regressions(_ seed: UInt64, revision: Int) {
+        #expect(
+            Self.run(seed, revision: revision).violations == [],
+            "replay: grepvine-sim --seed \(seed) --revision \(revision)")
     }
 
-    /// The seeds in `seeds.txt`: the first number of each non-comment line.
-    private static let regressionSeeds: [UInt64] = {
+    private static func run(_ seed: UInt64, revision: Int) -> SimulationReport {
+        var options = SimulationOptions()
+        options.revision = revision
+        return Simulation.run(seed: seed, options: options)
+    }
+
+    /// The seeds in `seeds.txt` with their revisions: the first two numbers of each line.
+    private static let regressionSeeds: [(UInt64, Int)] = {
         let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
             .appendingPathComponent("seeds.txt")
         let text = (try? String(contentsOf: file, encoding: .utf8)) ?? ""
         return text.split(separator: "\n").compactMap { line in
-            line.split(separator: " ").first.flatMap { UInt64($0) }
+            let words = line.split(separator: " ")
+            guard let seed = UInt64(words[0]), let revision = Int(words[1]) else { return nil }
+            return (seed, revision)
         }
     }()
 
@@ -70,8 +80,8 @@ struct SeedTests {
 
     @Test("multi-key transactions stay atomic when nodes crash (C5)")
     func transactions() {
-        let report = Simulation.run(seed: 6)
-        #expect(report.violations == [], "replay: grepvine-sim --seed 6")
+        let report = Self.run(6, revision: 1)
+        #expect(report.violations == [], "replay: grepvine-sim --seed 6 --revision 1")
         #expect(report.transfers > 20 && report.faults["crash", default: 0] > 0)
         #expect(report.jobs > 50)
     }
@@ -91,8 +101,8 @@ struct SeedTests {
     @Test("acknowledged writes survive a crash of all nodes at any time (D1, D2)")
     func blackouts() {
         for seed in [7, 10] as [UInt64] {
-            let report = Simulation.run(seed: seed)
-            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+            let report = Self.run(seed, revision: 1)
+            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed) --revision 1")
             #expect(report.faults["blackout", default: 0] > 0)
         }
     }
@@ -121,7 +131,7 @@ struct SeedTests {
 
     @Test("a run with little memory evicts values (E1)")
     func evictionsHappen() {
-        #expect(Simulation.run(seed: 7).faults["evicted value", default: 0] > 0)
+        #expect(Self.run(7, revision: 1).faults["evicted value", default: 0] > 0)
     }
 
     @Test("every kind of fault in a plan is injected", arguments: SimulationPlan.Fault.allCases)

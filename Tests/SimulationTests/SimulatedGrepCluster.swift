@@ -12,7 +12,7 @@ final class SimulatedGrepCluster {
     private let simulator: Simulator
 
     init(seed: UInt64, _ documents: [(String, [UInt8])]) throws {
-        simulator = Simulator(SimulationPlan(seed: seed), options: SimulationOptions())
+        simulator = Simulator(SimulationPlan(seed: seed, revision: 1), options: SimulationOptions())
         simulator.areFaultsEnabled = false
         for machine in simulator.machines {
             machine.setClock(ahead: .zero)

@@ -42,7 +42,7 @@ extension ReadPath {
         _ request: RequestID, until end: Instant, usesFastReply: Bool, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount
-        guard level != .all, owners > 0, owners <= UInt16.bitWidth,
+        guard level != .all, owners > 0, owners <= UInt16.bitWidth, context.limits.allowsFastPath,
             fastPath.count < context.limits.maxPendingOperations / 4
         else { return false }
         let isLocalOwner = context.isOwner(of: hash.partition)

@@ -67,7 +67,7 @@ extension WritePath {
         usesFastReply: Bool, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount
-        guard owners > 0, owners <= UInt16.bitWidth,
+        guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
             source.value.count <= Self.maxFastPathValueSize,
             fastPath.count < context.configuration.limits.maxPendingOperations / 4,
             fastPath.bytes + generalPath.bytes < context.configuration.limits.maxPendingBytes / 2,

@@ -193,6 +193,9 @@ extension AtomicCommandCoordinator {
         }
         transactions[id] = run
         if run.records.count > 1, context.isSoleOwner {
+            guard context.configuration.plantedBug != .unbatchedTransactions else {
+                return writeRecords(of: id, &context)
+            }
             let failure = replica.writeLocally(batch: run.records, &context)
             if failure == nil { transactions[id]?.stage = .writing }
             return conclude(id, failure, &context, &replica)

@@ -37,7 +37,8 @@ package final class RedisConnection {
         }
     }
     /// True if the client's state rules out the fast path for GET and SET.
-    @exclusivity(unchecked) private var needsGeneralPath = false
+    @exclusivity(unchecked) private var needsGeneralPath: Bool
+    private let allowsFastPath: Bool
     /// The number of a request that must complete before any later command starts.
     @exclusivity(unchecked) var barrierRequest: UInt64?
     /// The request number of the latest PUBLISH or SPUBLISH.
@@ -101,6 +102,7 @@ package final class RedisConnection {
         self.address = address
         self.commandStats = commandStats
         started = now.instant
+        (allowsFastPath, needsGeneralPath) = (limits.allowsFastPath, !limits.allowsFastPath)
         (lastInputTime, lastActivityTime) = (now, now)
         // The decoder lets oversized keys through, because the node rejects them with a more
         // specific error.
@@ -261,7 +263,7 @@ package final class RedisConnection {
     }
 
     private func updateDispatchPath() {
-        needsGeneralPath = state.needsGeneralPath || !replySuppression.isNone
+        needsGeneralPath = state.needsGeneralPath || !replySuppression.isNone || !allowsFastPath
     }
 
     private func executeGeneralPath(

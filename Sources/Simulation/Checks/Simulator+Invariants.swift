@@ -25,7 +25,7 @@ extension Simulator {
         }
     }
 
-    private func machine(of id: NodeID) -> SimulatedMachine? {
+    func machine(of id: NodeID) -> SimulatedMachine? {
         machines.first { $0.process?.node.id == id || $0.id == id || $0.persistedState?.id == id }
     }
 
@@ -44,6 +44,16 @@ extension Simulator {
         }
     }
 
+    /// Whether some owner stores the key as a chunked collection.
+    func isChunked(_ key: Key) -> Bool {
+        machines.compactMap(\.process).contains { process in
+            key.bytes.withUnsafeBytes { bytes in
+                let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))
+                return process.node.store.find(bytes, hash)?.contentType.isChunked ?? false
+            }
+        }
+    }
+
     /// Returns the reason why the cluster is not yet quiescent and converged, or nil if it is.
     func quiescenceBlocker() -> String? {
         for machine in machines {
@@ -54,6 +64,9 @@ extension Simulator {
         }
         if let call = calls.firstIndex(where: { !$0.isOver }) {
             return "call \(call) is still in flight"
+        }
+        if let client = redisClients.first(where: { !$0.pipeline.isEmpty }) {
+            return "a pipeline of Redis client \(client.number) is still in flight"
         }
         return replicaDivergence()
     }
@@ -202,7 +215,7 @@ extension Simulator {
     /// Checks that each grep hit comes from a value that a client wrote. Hits may be stale while
     /// faults are active.
     func checkOrigin(of hits: [DocumentHit], _ call: Int) {
-        for hit in hits where !CoordinationWorkloads.owns(hit.key) {
+        for hit in hits where !CoordinationWorkloads.owns(hit.key) && !RedisWorkload.owns(hit.key) {
             for line in hit.lines where line.number == 1 {
                 if !checker.wasWritten(line.text, of: hit.key) {
                     violations.append(

@@ -80,7 +80,22 @@ package struct SimulationPlan: Sendable {
     package private(set) var operationTimeout: Duration
     package private(set) var retry: Duration
 
-    package init(seed: UInt64) {
+    /// Whether Redis clients take the place of most other clients, as in one run in four.
+    package private(set) var hasRedisClients = false
+    /// Whether every second client coordinates its own reads and writes, as in one run in three.
+    package private(set) var hasDirectClients = false
+    /// A small memory limit in bytes, without eviction, that the Redis clients keep reaching.
+    package private(set) var fullMemory: Int?
+    /// Whether some syncs fail. Only runs that sync every write have this fault.
+    package private(set) var hasFailedSyncs = false
+    /// Whether nodes use the fast path, as they do in four runs in five.
+    package private(set) var allowsFastPath = true
+
+    /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
+    /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
+    package static let latestRevision = 2
+
+    package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
         isEncrypted = seed % 3 == 1
         hasLedger = seed % 6 == 0
@@ -113,13 +128,38 @@ package struct SimulationPlan: Sendable {
         faultPhaseDuration = .milliseconds(Int64.random(in: 5_000...12_000, using: &random))
         operationTimeout = .milliseconds(Int64.random(in: 800...2_500, using: &random))
         retry = .milliseconds(Int64.random(in: 60...400, using: &random))
+        if revision >= 2 { applyRevision2(seed: seed) }
+    }
+
+    /// Adds Redis clients, clients that coordinate, full memory, failed syncs and runs without the
+    /// fast path.
+    private mutating func applyRevision2(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 2 << 56)
+        allowsFastPath = !random.oneIn(5)
+        hasDirectClients = random.oneIn(3)
+        if random.oneIn(4) { addRedisClients(&random) }
+        hasFailedSyncs = isPersistent && isSynced && !random.oneIn(4)
+    }
+
+    private mutating func addRedisClients(_ random: inout SeededGenerator) {
+        (hasRedisClients, hasLedger, clients) = (true, false, 2)
+        nodes = random.oneIn(3) ? 1 : min(nodes, 5)
+        switch Int.random(in: 0..<4, using: &random) {
+        case 0:
+            (evictingMemory, spillingMemory, isPersistent) = (nil, nil, false)
+            fullMemory = 256 << 10
+        case 1: (evictingMemory, isPersistent, isSynced) = (nil, true, true)
+        default: break
+        }
+        disks = disks.prefix(nodes).map { $0 || isPersistent }
+        skews = Array(skews.prefix(nodes))
     }
 
     /// Returns a plan without random faults, for tests that script their own.
     package static func scripted(
         nodes: Int, hintMemory: Int? = nil, evictingMemory: Int? = nil
     ) -> SimulationPlan {
-        var plan = SimulationPlan(seed: 1)
+        var plan = SimulationPlan(seed: 1, revision: 1)
         plan.nodes = nodes
         plan.disks = Array(repeating: false, count: nodes)
         plan.skews = Array(repeating: .zero, count: nodes)
@@ -172,9 +212,11 @@ package struct SimulationPlan: Sendable {
             configuration.limits.evictionHistorySize = 1
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
+        if let fullMemory { configuration.limits.maxMemory = fullMemory }
+        configuration.limits.allowsFastPath = allowsFastPath
         configuration.limits.searchBatchSize = searchBatch
         // Large collections are stored in chunks. A tiny chunk size makes most of the workload's
-        // lists use that format.
+        // collections use that format.
         configuration.limits.chunkSize = 64
         configuration.repair.interval = .seconds(1)
         configuration.repair.gracePeriod = .milliseconds(200)

@@ -30,6 +30,12 @@ extension Simulator {
                 in: 0...plan.faultPhaseDuration.wholeNanoseconds, using: &random)
             queue.add(.blackout, at: now + time)
         }
+        guard plan.hasFailedSyncs else { return }
+        for _ in 0..<4 {
+            let time = Int64.random(
+                in: 0...plan.faultPhaseDuration.wholeNanoseconds, using: &random)
+            queue.add(.syncFailure(machine: random.pick(machines).index), at: now + time)
+        }
     }
 
     private func scheduleFault(_ index: Int, within maxDelay: Duration) {

@@ -17,6 +17,8 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     private var checkpoint: Checkpoint?
     /// Whether every write is synced before output is sent, as with `--fsync always`.
     let isSynced: Bool
+    /// Whether the sync of the next write fails.
+    var failsNextSync = false
     /// The machine's boot ID, which changes after each power failure.
     private var machineBootID: [UInt8] = [1]
 
@@ -46,11 +48,27 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     /// Writes appended records to the log, as the server does before it sends output.
     func write(_ node: inout Node) {
         guard node.hasUnpersisted else { return }
+        append(&node)
+        if isSynced { sync() }
+    }
+
+    /// Writes appended records to the log, and loses them in a sync that fails.
+    ///
+    /// - Parameter writesCheckpoint: Whether the node wrongly writes a checkpoint afterwards.
+    func failSync(of node: inout Node, writesCheckpoint: Bool) {
+        failsNextSync = false
+        append(&node)
+        if writesCheckpoint { replaceCheckpoint(of: &node, leavesFiles: false) }
+        for (serial, file) in files {
+            files[serial]?.bytes.removeLast(file.bytes.count - file.synced)
+        }
+    }
+
+    private func append(_ node: inout Node) {
         node.drainLog { serial, offset, bytes in
             precondition(files[serial]?.bytes.count == offset, "a gap in file \(serial)")
             files[serial]?.bytes += bytes
         }
-        if isSynced { sync() }
     }
 
     func sync() {
@@ -64,9 +82,13 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     /// Syncs the log, writes a checkpoint and deletes the files that it makes obsolete.
     ///
     /// - Parameter leavesFiles: Simulates a crash between the checkpoint and the deletion.
-    func writeCheckpoint(of node: inout Node, leavesFiles: Bool, now: MonotonicAndWallTime) {
+    func writeCheckpoint(of node: inout Node, leavesFiles: Bool) {
         write(&node)
         sync()
+        replaceCheckpoint(of: &node, leavesFiles: leavesFiles)
+    }
+
+    private func replaceCheckpoint(of node: inout Node, leavesFiles: Bool) {
         var (newCheckpoint, freed) = node.makeCheckpoint()
         newCheckpoint.wasSynced = isSynced
         newCheckpoint.machineBootID = machineBootID

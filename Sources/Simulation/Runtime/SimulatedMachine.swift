@@ -67,6 +67,11 @@ final class SimulatedProcess {
     let vault: KeyVault?
     /// Outbound connections, by peer.
     var links: [NodeID: Link] = [:]
+    /// The connections of Redis clients, oldest first.
+    var redisSessions: [SimulatedRedisSession] = []
+    let commandStats = CommandMonitoring()
+    /// The connections of clients that coordinate their own reads and writes, by client number.
+    var directSessions: [Int: RPCSession] = [:]
     /// The searches in progress on the simulated search thread.
     var searches = SearchScheduler()
     /// Whether the next step of the search thread is already scheduled.
@@ -139,7 +144,11 @@ enum SimulatedEvent {
     case response(Int, Response)
     case client(Int)
     case clientTimeout(Int)
+    case direct(DirectClientEvent)
+    case redis(RedisClientEvent)
     case fault(Int)
+    /// A machine's disk will fail its next sync.
+    case syncFailure(machine: Int)
     /// All machines lose power. Each restarts with its own `powerOn` event.
     case blackout
     case powerOn(machine: Int)
@@ -157,7 +166,9 @@ enum SimulatedEvent {
         case .handshakeTimeout(let connection), .closedAtCaller(let connection):
             connection.caller.machine
         case .closedAtCallee(let connection): connection.callee.machine
-        case .response, .client, .clientTimeout, .fault, .blackout, .powerOn: nil
+        case .direct(let event): event.machine
+        case .redis(let event): event.machine
+        case .response, .client, .clientTimeout, .fault, .syncFailure, .blackout, .powerOn: nil
         }
     }
 }

@@ -8,24 +8,19 @@ import GrepvineTransport
 /// does on real ones.
 extension Simulator {
     func drainEffects(_ machine: SimulatedMachine) {
-        guard let process = machine.process else { return }
-        if let wal = machine.wal {
-            if machine.configuration.plantedBug != .repliesBeforePersist {
-                wal.write(&process.node)
+        guard let process = machine.process, persist(machine, process) else { return }
+        repeat {
+            while !process.node.context.isDrained {
+                var effects: [NodeEffect] = []
+                swap(&effects, &process.node.effects)
+                for effect in effects { perform(effect, of: machine, process) }
+                deliverFastPathReplies(process)
             }
-            if process.node.needsCheckpoint { writeCheckpoint(of: machine, leavesFiles: false) }
-            // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as
-            // a crash would.
-            switch Int.random(in: 0..<100, using: &random) {
-            case 0: writeCheckpoint(of: machine, leavesFiles: Bool.random(using: &random))
-            case 1..<20: wal.sync()
-            default: break
-            }
-        }
-        while !process.node.effects.isEmpty {
-            var effects: [NodeEffect] = []
-            swap(&effects, &process.node.effects)
-            for effect in effects { perform(effect, of: machine, process) }
+        } while resumeRedisSessions(process)
+        if !process.redisSessions.isEmpty {
+            // A Redis connection that receives a reply may run further commands.
+            guard persist(machine, process) else { return }
+            sendRedisOutput(process)
         }
         sendFrames(of: machine, process)
         let wake = max(now, process.node.nextWake.nanoseconds)
@@ -34,10 +29,35 @@ extension Simulator {
         queue.add(.wake(machine: machine.index, boot: machine.boot), at: wake)
     }
 
+    /// Writes the node's new records to its disk. Returns false if that failed and stopped the node.
+    private func persist(_ machine: SimulatedMachine, _ process: SimulatedProcess) -> Bool {
+        guard let wal = machine.wal else { return true }
+        if wal.failsNextSync, areFaultsEnabled, process.node.hasUnpersisted,
+            process.node.topology != nil
+        {
+            failSync(of: machine, process)
+            return false
+        }
+        if machine.configuration.plantedBug != .repliesBeforePersist { wal.write(&process.node) }
+        if process.node.needsCheckpoint { writeCheckpoint(of: machine, leavesFiles: false) }
+        // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as a
+        // crash would.
+        switch Int.random(in: 0..<100, using: &random) {
+        case 0: writeCheckpoint(of: machine, leavesFiles: Bool.random(using: &random))
+        case 1..<20: wal.sync()
+        default: break
+        }
+        return true
+    }
+
     private func perform(
         _ effect: NodeEffect, of machine: SimulatedMachine, _ process: SimulatedProcess
     ) {
         switch effect {
+        case .reply(let response, let id) where id.session >= SimulatedRedisSession.firstID:
+            guard let session = process.redisSession(id.session) else { return }
+            session.connection.deliver(
+                response, id.number, node: &process.node, output: &session.output)
         case .reply(let response, let id): reply(response, to: id, from: machine)
         case .keys, .listKeys, .message, .monitorLine, .listClients, .disconnect: break
         case .datagram(let bytes, let address):

@@ -72,6 +72,19 @@ extension Simulator {
         let isSilent = Int.random(in: 0..<5, using: &random) == 0
         if !isSilent { breakConnections(to: index) }
         failCalls(at: index)
+        for session in process.redisSessions { abandon(session) }
+    }
+
+    /// Fails a sync. The node stops without sending its output, as the server does, and restarts
+    /// after a random delay.
+    func failSync(of machine: SimulatedMachine, _ process: SimulatedProcess) {
+        log { "sync of n\(machine.index) fails" }
+        failedSyncs += 1
+        let hasBug = machine.configuration.plantedBug == .checkpointAfterFailedSync
+        machine.wal?.failSync(of: &process.node, writesCheckpoint: hasBug)
+        crash(machine.index)
+        let pause = Int64.random(in: 50...500, using: &random) * 1_000_000
+        queue.add(.powerOn(machine: machine.index), at: now + pause)
     }
 
     /// Crashes all machines at once and restarts each after a random delay. Unsynced data is
@@ -92,9 +105,9 @@ extension Simulator {
     }
 
     func writeCheckpoint(of machine: SimulatedMachine, leavesFiles: Bool) {
-        guard let process = machine.process else { return }
-        machine.wal?.writeCheckpoint(
-            of: &process.node, leavesFiles: leavesFiles, now: moment(machine))
+        guard let process = machine.process, let wal = machine.wal else { return }
+        process.node.now = moment(machine)
+        wal.writeCheckpoint(of: &process.node, leavesFiles: leavesFiles)
     }
 
     private func breakConnections(to index: Int) {

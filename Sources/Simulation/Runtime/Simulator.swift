@@ -25,6 +25,9 @@ final class Simulator {
     var areFaultsEnabled = true
     var faultCounts: [SimulationPlan.Fault: Int] = [:]
     var blackouts = 0
+    var failedSyncs = 0
+    /// How often each kind of run, operation and rare outcome occurred, by name.
+    private(set) var coverage: [String: Int] = [:]
 
     var checker: HistoryChecker
     var clients: [SimulatedClient]
@@ -37,6 +40,12 @@ final class Simulator {
     var retries = 0
     var workload: KeyValueWorkload
     var ledger: CoordinationWorkloads
+    /// The clients that coordinate their own reads and writes, by client number.
+    var directClients: [Int: SimulatedDirectClient] = [:]
+    /// The reads and writes that those clients are coordinating, by call number.
+    var fanOuts: [Int: SimulatedFanOut] = [:]
+    var redisClients: [SimulatedRedisClient] = []
+    var redis: RedisWorkload
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
     var finalEntries: [Key: Entry?] = [:]
@@ -59,6 +68,7 @@ final class Simulator {
         ledger = CoordinationWorkloads(
             skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
         workload = KeyValueWorkload(plan)
+        redis = RedisWorkload(plan)
         var machines: [SimulatedMachine] = []
         for index in 0..<plan.nodes {
             var configuration = plan.configuration(of: index, addresses: addresses)
@@ -102,6 +112,8 @@ final class Simulator {
 
     func log(_ text: () -> String) { trace.log(now, text) }
 
+    func count(_ name: String) { coverage[name, default: 0] += 1 }
+
     /// Processes all events up to `end`, in nanoseconds, and advances the clock to that time.
     func run(until end: Int64) {
         while let next = queue.nextTime, next <= end, let (time, event) = queue.next() {
@@ -139,6 +151,9 @@ final class Simulator {
         case .response(let call, let response): handleResponse(call, response)
         case .client(let number): beginCall(of: number)
         case .clientTimeout(let call): abandonCall(call)
+        case .direct(let event): dispatch(event)
+        case .redis(let event): dispatch(event)
+        case .syncFailure(let machine): machines[machine].wal?.failsNextSync = true
         case .fault(let index): toggleFault(index)
         case .blackout: blackout()
         case .powerOn(let machine): if machines[machine].process == nil { start(machine) }

@@ -58,6 +58,11 @@ struct ClientCall {
     let crashCounts: [Int]
     /// Whether the call retries a write with an unknown outcome, reusing its version (rule W4).
     var isRetry = false
+    /// The timestamp of an attempt that the client sent to the owners itself, and that one of them
+    /// may have stored. The node must assign a higher one.
+    var timestampFloor: HybridTimestamp?
+    /// The write as it was before a fallback made it reuse the version of such an attempt.
+    var unpinnedRequest: Request?
     var isOver = false
 
     var request: Request? { if case .request(let request) = payload { request } else { nil } }

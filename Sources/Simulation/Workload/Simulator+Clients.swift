@@ -7,6 +7,10 @@ extension Simulator {
     func beginClients() {
         areClientsEnabled = true
         for client in clients { scheduleNextCall(client.number) }
+        guard plan.hasDirectClients else { return }
+        for number in stride(from: 0, to: plan.clients, by: 2) {
+            directClients[number] = SimulatedDirectClient(&random)
+        }
     }
 
     private func scheduleNextCall(_ client: Int) {
@@ -31,6 +35,7 @@ extension Simulator {
         } else {
             let first = workload.next(at: wall, &random)
             let count = Int.random(in: 0..<6, using: &random) == 0 ? 4 : 1
+            if count == 1, beginFanOut(first, of: client, at: machine) { return }
             pipeline(first, count, of: client, at: machine)
         }
     }
@@ -91,7 +96,7 @@ extension Simulator {
         grep(query, reading: reads, of: client, at: machine)
     }
 
-    private func request(
+    func request(
         for operation: HistoryChecker.Operation, above minVersion: Version
     ) -> Request {
         let (key, level) = (operation.key, operation.level)
@@ -128,26 +133,40 @@ extension Simulator {
     ) {
         let number = calls.count
         let start = now + delay.wholeNanoseconds
+        // Pipelined requests arrive in the order in which they were sent.
+        let arrival = position == 0 ? start + clientLatency() : start + 500_000 + Int64(position)
+        queue.add(.request(machine: machine.index, operation: number), at: arrival)
+        register(payload, purpose, of: client, at: machine, start: start)
+    }
+
+    /// Adds a call that begins at `start` to `calls`, and schedules its timeout.
+    func register(
+        _ payload: ClientCall.Payload, _ purpose: ClientCall.Purpose, of client: Int,
+        at machine: SimulatedMachine, start: Int64
+    ) {
+        clients[client].calls.insert(calls.count)
+        queue.add(.clientTimeout(calls.count), at: start + clientTimeout)
         calls.append(
             ClientCall(
                 client: client, machine: machine.index, boot: machine.boot, payload: payload,
                 purpose: purpose, crashCounts: machines.map { checker.crashCount(of: $0.index) }))
-        clients[client].calls.insert(number)
-        // Pipelined requests arrive in the order in which they were sent.
-        let arrival = position == 0 ? start + clientLatency() : start + 500_000 + Int64(position)
-        queue.add(.request(machine: machine.index, operation: number), at: arrival)
-        let timeout = plan.operationTimeout * 2 + .seconds(2)
-        queue.add(.clientTimeout(number), at: start + timeout.wholeNanoseconds)
     }
 
+    /// How long a client waits for a reply, in nanoseconds.
+    var clientTimeout: Int64 { (plan.operationTimeout * 2 + .seconds(2)).wholeNanoseconds }
+
     /// Returns a random one-way latency between a client and its node, in nanoseconds.
-    private func clientLatency() -> Int64 { Int64.random(in: 20_000...500_000, using: &random) }
+    func clientLatency() -> Int64 { Int64.random(in: 20_000...500_000, using: &random) }
 
     func receive(request number: Int, at machine: Int) {
         let call = calls[number]
         guard !call.isOver else { return }
         let id = RequestID(session: clients[call.client].session, number: UInt64(number))
         drive(machine, boot: call.boot) { node, moment in
+            if let floor = call.timestampFloor, !node.context.observe(floor.rawValue) {
+                let failure = Failure(.badRequest, "the client's clock is too far ahead")
+                return node.effects.append(.reply(.failure(failure), id))
+            }
             switch call.payload {
             case .request(let request):
                 node.handle(.request(request, id, deadline: nil), at: moment)
@@ -177,6 +196,7 @@ extension Simulator {
         log { "c\(call.client) \(number) ← \(Self.summary(response))" }
         switch call.purpose {
         case .key(let operation):
+            if retryUnpinned(after: response, number) { return }
             if retryIfIndefinite(after: response, number) { return }
             checker.complete(operation, outcome(response, of: call), at: wall)
             if isFinalPhase, case .entry(let entry) = response, let key = call.request?.key {
@@ -304,7 +324,7 @@ extension Simulator {
 extension Request {
     /// Returns this write as a retry with the version of an earlier attempt, or nil if it is not a
     /// set or a delete.
-    fileprivate func retried(_ version: Version) -> Request? {
+    func retried(_ version: Version) -> Request? {
         switch self {
         case .set(let key, let value, let type, let expiration, let level, _):
             .set(key, value: value, type, expiration, level, retrying: version)

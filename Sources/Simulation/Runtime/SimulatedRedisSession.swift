@@ -1,0 +1,59 @@
+import GrepvineFrontends
+import GrepvineTransport
+
+/// A simulated TCP connection between a Redis client and a node, with the production
+/// `RedisConnection` at the node's end.
+final class SimulatedRedisSession {
+    /// Redis sessions have IDs from this one upwards, and all other sessions have lower IDs.
+    static let firstID: UInt64 = 1 << 48
+
+    let client: Int
+    let machine: Int
+    let boot: Int
+    let connection: RedisConnection
+    /// The node's buffers.
+    var input = IOBuffer()
+    var output = IOBuffer()
+    /// Whether the connection has stopped consuming input because of backpressure.
+    var isPaused = false
+    /// The bytes that the client has received and not yet decoded.
+    var replies = IOBuffer()
+    var decoder = RESPReplyDecoder()
+    /// Arrival time of the last segment, in either direction.
+    var lastArrival: Int64 = 0
+
+    init(client: Int, machine: Int, boot: Int, connection: RedisConnection) {
+        self.client = client
+        self.machine = machine
+        self.boot = boot
+        self.connection = connection
+    }
+}
+
+/// An event of a Redis client or on its connection.
+enum RedisClientEvent {
+    /// Bytes of commands reach the node.
+    case input([UInt8], SimulatedRedisSession)
+    /// Bytes of replies reach the client.
+    case output([UInt8], SimulatedRedisSession)
+    /// The node learns that the client has closed the connection.
+    case closed(SimulatedRedisSession)
+    /// The client sends its next pipeline.
+    case next(client: Int)
+    /// The client gives up the pipeline with this number if it is still in flight.
+    case timeout(client: Int, pipeline: Int)
+
+    /// The machine that handles this event; nil if the client does.
+    var machine: Int? {
+        switch self {
+        case .input(_, let session), .closed(let session): session.machine
+        case .output, .next, .timeout: nil
+        }
+    }
+}
+
+extension SimulatedProcess {
+    func redisSession(_ id: UInt64) -> SimulatedRedisSession? {
+        redisSessions.first { $0.connection.id == id }
+    }
+}

@@ -1,0 +1,104 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+import GrepvineTransport
+
+/// Carries RESP bytes between Redis clients and nodes, and drives each `RedisConnection` as the
+/// server's event loop does.
+extension Simulator {
+    func dispatch(_ event: RedisClientEvent) {
+        switch event {
+        case .input(let bytes, let session):
+            trace.fold(bytes)
+            guard let process = process(of: session) else { return }
+            process.node.now = moment(machines[session.machine])
+            session.input.append(bytes)
+            execute(session, process)
+            drainEffects(machines[session.machine])
+        case .closed(let session):
+            process(of: session)?.redisSessions.removeAll { $0 === session }
+            let id = session.connection.id
+            drive(session.machine, boot: session.boot) { $0.handle(.sessionClosed(id), at: $1) }
+        case .output(let bytes, let session): receive(bytes, on: session)
+        case .next(let client): beginPipeline(of: redisClients[client])
+        case .timeout(let number, let pipeline):
+            let client = redisClients[number]
+            guard client.pipelineCount == pipeline, !client.pipeline.isEmpty else { return }
+            if let session = client.session { abandon(session) }
+        }
+    }
+
+    private func process(of session: SimulatedRedisSession) -> SimulatedProcess? {
+        machines[session.machine].boot == session.boot ? machines[session.machine].process : nil
+    }
+
+    /// Connects a client to a random running node. Returns nil if all nodes are down.
+    func openRedisSession(client: Int) -> SimulatedRedisSession? {
+        guard let machine = machines.filter({ $0.process != nil }).randomElement(using: &random),
+            let process = machine.process
+        else { return nil }
+        lastSessionID += 1
+        let connection = RedisConnection(
+            id: SimulatedRedisSession.firstID + lastSessionID, address: "r\(client)",
+            limits: machine.configuration.limits, commandStats: process.commandStats,
+            now: process.node.now)
+        let session = SimulatedRedisSession(
+            client: client, machine: machine.index, boot: machine.boot, connection: connection)
+        process.redisSessions.append(session)
+        return session
+    }
+
+    /// Sends bytes to the node, sometimes in two segments that split a command at any byte.
+    func send(_ bytes: [UInt8], on session: SimulatedRedisSession) {
+        guard random.oneIn(4) else { return transmit(.input(bytes, session), on: session) }
+        let split = Int.random(in: 1..<bytes.count, using: &random)
+        transmit(.input(Array(bytes[..<split]), session), on: session)
+        transmit(.input(Array(bytes[split...]), session), on: session)
+    }
+
+    func transmit(_ event: RedisClientEvent, on session: SimulatedRedisSession) {
+        session.lastArrival = max(now + clientLatency(), session.lastArrival + 1)
+        queue.add(.redis(event), at: session.lastArrival)
+    }
+
+    private func execute(_ session: SimulatedRedisSession, _ process: SimulatedProcess) {
+        session.connection.receive(&session.input, node: &process.node, output: &session.output)
+        session.isPaused = !session.connection.wantsInput
+    }
+
+    func deliverFastPathReplies(_ process: SimulatedProcess) {
+        guard !process.node.context.replies.fastPath.isEmpty else { return }
+        var replies = FastPathReplies()
+        swap(&replies, &process.node.context.replies.fastPath)
+        for reply in replies.replies {
+            guard let session = process.redisSession(reply.session) else { continue }
+            count("Redis reply on the fast path")
+            session.connection.deliver(
+                reply, of: replies, node: &process.node, output: &session.output)
+        }
+    }
+
+    /// Resumes the connections that backpressure no longer holds, and returns whether there were
+    /// any. Cold values load instantly.
+    func resumeRedisSessions(_ process: SimulatedProcess) -> Bool {
+        var hasResumed = false
+        for session in process.redisSessions where session.isPaused {
+            let connection = session.connection
+            if connection.coldValueWait.takeValuesToLoad() != nil {
+                connection.coldValueWait.finish()
+            }
+            guard connection.isThrottled ? process.node.canAcceptRequests : connection.wantsInput
+            else { continue }
+            execute(session, process)
+            hasResumed = hasResumed || !connection.isThrottled || !process.node.context.isDrained
+        }
+        return hasResumed
+    }
+
+    func sendRedisOutput(_ process: SimulatedProcess) {
+        for session in process.redisSessions where !session.output.isEmpty {
+            transmit(.output(session.output.bytes, session), on: session)
+            session.output.removeAll()
+        }
+    }
+}

@@ -1,0 +1,196 @@
+import GrepvineDistCore
+
+/// One command, or one MULTI block, of a Redis client.
+struct RedisOperation {
+    /// The history that the operation belongs to, which determines how its reply is checked.
+    enum Purpose {
+        /// A call on a register. The effect is nil for a read.
+        case register(Int, call: Int, LinearizabilityChecker.Effect?)
+        case add(collection: Int, Range<Int>)
+        case remove(collection: Int, Int)
+        case read(collection: Int, Int)
+        case flush
+        /// An operation that is judged only by its effect on later reads and on the chunks.
+        case other
+    }
+
+    let commands: [[String]]
+    let purpose: Purpose
+
+    init(_ command: [String], _ purpose: Purpose = .other) {
+        commands = [command]
+        self.purpose = purpose
+    }
+
+    init(multi commands: [[String]], _ purpose: Purpose) {
+        self.commands = [["MULTI"]] + commands + [["EXEC"]]
+        self.purpose = purpose
+    }
+
+    var name: String { commands[0][0] }
+}
+
+/// Generates the operations of Redis clients, and records their invocations in the histories.
+struct RedisWorkload {
+    static let prefix = "redis:"
+
+    /// The keys of each register. The keys of one register are in different slots, and are always
+    /// written together with one value.
+    static let registerKeys = [["a"], ["b"], ["x", "y", "z"]].map { $0.map { prefix + $0 } }
+
+    let allowsEviction: Bool
+    private let fillsMemory: Bool
+    var registers = registerKeys.map { _ in LinearizabilityChecker() }
+    var collections: [RedisCollection]
+    /// Logical time of the registers, advanced by every invocation and completion.
+    private var eventIndex = 0
+
+    init(_ plan: SimulationPlan) {
+        var random = SeededGenerator(seed: ~plan.seed)
+        let evicts = plan.evictingMemory != nil
+        (allowsEviction, fillsMemory) = (evicts, plan.fullMemory != nil)
+        collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
+            RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
+        }
+    }
+
+    static func owns(_ key: Key) -> Bool { key.bytes.starts(with: prefix.utf8) }
+
+    /// Advances the logical time by two, as `LinearizabilityChecker` requires, and returns it.
+    mutating func tick() -> Int {
+        eventIndex += 2
+        return eventIndex
+    }
+
+    /// Returns the operations of a random pipeline.
+    mutating func pipeline(_ random: inout SeededGenerator) -> [RedisOperation] {
+        if fillsMemory, random.oneIn(5) { return Self.ballast(&random) }
+        var previousCalls: [Int: Int] = [:]
+        return (0..<(random.oneIn(4) ? 4 : 1)).map { _ in
+            guard random.oneIn(2) else {
+                return next(on: Int.random(in: collections.indices, using: &random), &random)
+            }
+            let register = Int.random(in: registers.indices, using: &random)
+            defer { previousCalls[register] = eventIndex }
+            return next(onRegister: register, after: previousCalls[register], &random)
+        }
+    }
+
+    private mutating func next(
+        onRegister register: Int, after earlier: Int?, _ random: inout SeededGenerator
+    ) -> RedisOperation {
+        let choice = Int.random(in: 0..<10, using: &random)
+        guard choice < 6 else { return read(register: register, after: earlier) }
+        let (keys, call) = (Self.registerKeys[register], tick())
+        let effect = LinearizabilityChecker.Effect.write(choice == 0 ? nil : call)
+        registers[register].begin(call, effect, at: call, after: earlier)
+        let purpose = RedisOperation.Purpose.register(register, call: call, effect)
+        // Sizes vary, so that a full node has room for some keys of a write but not for all.
+        let pairs = keys.map { key in
+            let padding = Int.random(in: 0..<400, using: &random)
+            return [key, "#\(call) " + String(repeating: ".", count: padding)]
+        }
+        switch (choice, keys.count) {
+        case (0, 1): return RedisOperation(["DEL"] + keys, purpose)
+        case (0, _): return RedisOperation(multi: keys.map { ["DEL", $0] }, purpose)
+        case (_, 1): return RedisOperation(["SET"] + pairs[0], purpose)
+        case (1...2, _): return RedisOperation(multi: pairs.map { ["SET"] + $0 }, purpose)
+        default: return RedisOperation(["MSET"] + pairs.joined(), purpose)
+        }
+    }
+
+    mutating func read(register: Int, after earlier: Int? = nil) -> RedisOperation {
+        let call = tick()
+        registers[register].begin(call, nil, at: call, after: earlier)
+        return Self.read(
+            Self.registerKeys[register].map { ["GET", $0] }, .register(register, call: call, nil))
+    }
+
+    mutating func read(collection index: Int) -> RedisOperation {
+        let number = collections[index].history.beginRead()
+        let commands = collections[index].keys.map(collections[index].read)
+        return Self.read(commands, .read(collection: index, number))
+    }
+
+    private static func read(_ commands: [[String]], _ purpose: RedisOperation.Purpose)
+        -> RedisOperation
+    {
+        commands.count == 1
+            ? RedisOperation(commands[0], purpose) : RedisOperation(multi: commands, purpose)
+    }
+
+    private mutating func next(on index: Int, _ random: inout SeededGenerator) -> RedisOperation {
+        switch Int.random(in: 0..<20, using: &random) {
+        case 0..<9:
+            let elements = collections[index].history.beginAdd(
+                Int.random(in: 1...4, using: &random))
+            return RedisOperation(
+                collections[index].add(elements, &random), .add(collection: index, elements))
+        case 9..<12 where collections[index].keys.count > 1:
+            return RedisOperation(collections[index].move(&random))
+        case 12..<14:
+            let count = Int.random(in: 1...6, using: &random)
+            guard let pop = collections[index].pop(count, &random) else { return drain(index) }
+            let number = collections[index].history.beginRemoval(limit: count)
+            return RedisOperation(pop, .remove(collection: index, number))
+        case 14: return drain(index)
+        case 15: return discardCopy(of: collections[index].keys[0], &random)
+        default: return read(collection: index)
+        }
+    }
+
+    /// Reads and deletes a key in a MULTI block that also writes a key in another slot.
+    private mutating func drain(_ index: Int) -> RedisOperation {
+        let number = collections[index].history.beginRemoval(limit: nil)
+        let key = collections[index].lastKey
+        return RedisOperation(
+            multi: [
+                collections[index].read(key), ["DEL", key], ["INCR", Self.prefix + "drains"],
+            ],
+            .remove(collection: index, number))
+    }
+
+    /// Copies a collection, or gets rid of the copy in one of the ways that must free its chunks.
+    private func discardCopy(of key: String, _ random: inout SeededGenerator) -> RedisOperation {
+        let copy = Self.prefix + "copy"
+        guard random.oneIn(2) else { return RedisOperation(["COPY", key, copy, "REPLACE"]) }
+        let commands = [["DEL", copy], ["SET", copy, "a string"], ["PEXPIRE", copy, "50"]]
+        return RedisOperation(random.pick(commands))
+    }
+
+    mutating func flush() -> RedisOperation {
+        for index in collections.indices { collections[index].history.beginFlush() }
+        return RedisOperation(["FLUSHALL"], .flush)
+    }
+}
+
+/// Ballast: values that exist only to fill the memory. Their sizes are powers of two, so that a few
+/// writes in descending order use almost all free space.
+extension RedisWorkload {
+    private static let ballastExponents = 5...14
+    private static let ballastRows = 0..<8
+
+    private static func ballastKey(_ row: Int, _ exponent: Int) -> String {
+        "\(prefix)ballast:\(row):\(exponent)"
+    }
+
+    /// Returns a pipeline that fills the memory or, sometimes, frees part of it.
+    private static func ballast(_ random: inout SeededGenerator) -> [RedisOperation] {
+        let row = Int.random(in: ballastRows, using: &random)
+        guard !random.oneIn(3) else {
+            let key = ballastKey(row, Int.random(in: ballastExponents, using: &random))
+            return [RedisOperation(["DEL", key])]
+        }
+        return ballastExponents.reversed().map { exponent in
+            let value = String(repeating: ".", count: 1 << exponent)
+            return RedisOperation(["SET", ballastKey(row, exponent), value])
+        }
+    }
+
+    /// The deletes of all ballast, largest values first.
+    static var ballastDeletes: [RedisOperation] {
+        ballastExponents.reversed().flatMap { exponent in
+            ballastRows.map { RedisOperation(["DEL", ballastKey($0, exponent)]) }
+        }
+    }
+}

@@ -1,0 +1,271 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// Clients that coordinate their own reads and writes. The quorum coordinators and the handling of
+/// replies are the Swift client's own; its connections, timers and fallback are modelled here.
+extension Simulator {
+    /// How long a client waits for an owner, in nanoseconds.
+    private static let ownerTimeout: Int64 = 250_000_000
+
+    /// Sends an operation directly to the owners if the client and the operation allow it, and
+    /// returns whether it did. The client runs on `home`, whose node coordinates any fallback.
+    func beginFanOut(
+        _ operation: HistoryChecker.Operation, of client: Int, at home: SimulatedMachine
+    ) -> Bool {
+        guard let direct = directClients[client], let process = home.process,
+            let topology = process.node.topology
+        else { return false }
+        let owners = topology.owners(of: Partition(of: operation.key)).shuffled(using: &random)
+        let ownerMachines = owners.compactMap { machine(of: $0)?.index }
+        guard ownerMachines.count == owners.count, canFanOut(operation, direct, to: ownerMachines)
+        else { return false }
+        let number = checker.invoke(operation, at: expiryCheckTime)
+        let minVersion = operation.usesMinVersion ? checker.committedVersion(of: number) : .zero
+        let fanOut = SimulatedFanOut(
+            call: calls.count, direct, operation.key, epoch: topology.epoch,
+            machines: ownerMachines)
+        log {
+            "c\(client) \(fanOut.call) \(operation.verb) \(operation.key)"
+                + " \(operation.level.rawValue) directly at \(ownerMachines)"
+        }
+        let request = request(for: operation, above: minVersion)
+        register(.request(request), .key(number), of: client, at: home, start: now)
+        fanOuts[fanOut.call] = fanOut
+        queue.add(.direct(.ownerTimeout(call: fanOut.call)), at: now + Self.ownerTimeout)
+        if case .set(let value, let expiry) = operation.kind {
+            let version = direct.clock.next(at: wall + direct.skew)
+            fanOut.write = WriteCoordinator(
+                owners: owners, level: operation.level, version: version)
+            let record = Record(
+                key: operation.key, version: version, expiry: expiry, contentType: .text,
+                value: value)
+            for _ in owners { sendWrite(record.encoded(), of: fanOut) }
+        } else {
+            fanOut.read = ReadCoordinator(
+                owners: owners, level: operation.level, atLeast: minVersion)
+            sendReads(fanOut.read?.start() ?? [], of: fanOut)
+        }
+        return true
+    }
+
+    private func canFanOut(
+        _ operation: HistoryChecker.Operation, _ client: SimulatedDirectClient, to owners: [Int]
+    ) -> Bool {
+        switch operation.kind {
+        case .get: true
+        case .set:
+            operation.level != .one && client.timestampsResumeAt <= now
+                && owners.allSatisfy { machines[$0].process != nil }
+        case .delete, .expire, .exchange: false
+        }
+    }
+
+    private func sendWrite(_ record: [UInt8], of fanOut: SimulatedFanOut) {
+        var output = IOBuffer()
+        if record.count <= ClientRequestBatcher.maxItemSize {
+            appendBatch(.writeBatch, record, of: fanOut, to: &output)
+        } else {
+            output.appendWrite(header(.write, of: fanOut), record: record)
+        }
+        sendToNextOwner(output.bytes, of: fanOut, wantsValue: false)
+    }
+
+    /// Sends reads to owners that have not been contacted. A second request to the same owner means
+    /// that read repair is needed, so the call falls back to a node.
+    private func sendReads(
+        _ requests: [ReadCoordinator.ReplicaRequest], of fanOut: SimulatedFanOut
+    ) {
+        for request in requests {
+            guard let read = fanOut.read,
+                read.owners.firstIndex(of: request.owner) == fanOut.sentCount
+            else { return fallBack(fanOut) }
+            var output = IOBuffer()
+            if read.atLeast == .zero {
+                let kind: FrameKind = request.wantsValue ? .readBatch : .versionBatch
+                appendBatch(kind, fanOut.key.bytes, of: fanOut, to: &output)
+            } else {
+                output.appendRead(
+                    header(.read, of: fanOut), wantsValue: request.wantsValue, key: fanOut.key.bytes
+                )
+            }
+            sendToNextOwner(output.bytes, of: fanOut, wantsValue: request.wantsValue)
+        }
+    }
+
+    private func appendBatch(
+        _ kind: FrameKind, _ item: [UInt8], of fanOut: SimulatedFanOut, to output: inout IOBuffer
+    ) {
+        var batcher = ClientRequestBatcher(kind)
+        _ = batcher.add(UInt64(fanOut.call), item)
+        batcher.flush(to: &output, epoch: fanOut.epoch, clock: fanOut.client.clock.latest)
+    }
+
+    private func header(_ kind: FrameKind, of fanOut: SimulatedFanOut) -> FrameHeader {
+        FrameHeader(
+            kind: kind.rawValue, requestID: UInt64(fanOut.call), epoch: fanOut.epoch,
+            clock: fanOut.client.clock.latest.rawValue)
+    }
+
+    private func sendToNextOwner(_ bytes: [UInt8], of fanOut: SimulatedFanOut, wantsValue: Bool) {
+        let owner = fanOut.machines[fanOut.sentCount]
+        fanOut.sentCount += 1
+        fanOut.pending[owner] = wantsValue
+        send(bytes, toOwner: owner, call: fanOut.call)
+    }
+
+    /// Handles a frame from the owner on machine `owner`. Returns false if it is malformed.
+    func handleOwnerFrame(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, from owner: Int, call: Int
+    ) -> Bool {
+        guard let fanOut = fanOuts[call], let index = fanOut.machines.firstIndex(of: owner),
+            let wantsValue = fanOut.pending.removeValue(forKey: owner)
+        else { return true }
+        observe(HybridTimestamp(rawValue: header.clock), by: fanOut.client)
+        // The quorum must be formed in the owner's newer topology (rule P4).
+        guard header.epoch <= fanOut.epoch || fanOut.isAcknowledged else {
+            fallBack(fanOut)
+            return true
+        }
+        return FanOutReplies.decode(
+            header, body, write: { handleWriteReply($1, of: fanOut, at: index) },
+            read: { handleReadReply($1(wantsValue), of: fanOut, at: index) })
+    }
+
+    func handleDisconnect(from owner: Int, call: Int) {
+        guard let fanOut = fanOuts[call], let index = fanOut.machines.firstIndex(of: owner),
+            fanOut.pending.removeValue(forKey: owner) != nil
+        else { return }
+        guard let id = fanOut.read?.owners[index] else {
+            return handleWriteReply(.lost, of: fanOut, at: index)
+        }
+        if let step = fanOut.read?.receive(.unreachable, from: id) { proceed(fanOut, step) }
+    }
+
+    func handleOwnerTimeout(call: Int) {
+        guard let fanOut = fanOuts[call] else { return }
+        guard !fanOut.isAcknowledged else { return reportMissedWrite(fanOut) }
+        guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
+        sendReads([hedge], of: fanOut)
+        queue.add(.direct(.ownerTimeout(call: call)), at: now + Self.ownerTimeout)
+    }
+
+    private func observe(_ timestamp: HybridTimestamp, by client: SimulatedDirectClient) {
+        guard timestamp > client.clock.latest,
+            !client.clock.observe(timestamp, at: wall + client.skew)
+        else { return }
+        client.timestampsResumeAt = now + Self.second
+    }
+
+    private func handleReadReply(
+        _ reply: ReplicaReadReply?, of fanOut: SimulatedFanOut, at index: Int
+    ) {
+        guard let reply, fanOut.read?.clientMayCount(reply) == true,
+            let owner = fanOut.read?.owners[index],
+            let step = fanOut.read?.receive(reply, from: owner)
+        else { return fallBack(fanOut) }
+        observe(reply.version.clock, by: fanOut.client)
+        proceed(fanOut, step)
+    }
+
+    private func proceed(_ fanOut: SimulatedFanOut, _ step: ReadCoordinator.Step) {
+        switch step {
+        case .wait: break
+        case .send(let requests): sendReads(requests, of: fanOut)
+        case .readRepair: fallBack(fanOut)
+        case .finish(let outcome):
+            guard let response = fanOut.read?.clientResponse(outcome, of: fanOut.key) else {
+                return fallBack(fanOut)
+            }
+            count("direct read")
+            fanOuts[fanOut.call] = nil
+            complete(fanOut, with: response)
+        }
+    }
+
+    private func handleWriteReply(
+        _ reply: WriteCoordinator.Reply, of fanOut: SimulatedFanOut, at index: Int
+    ) {
+        switch reply {
+        case .refused(.clockSkew): fanOut.client.timestampsResumeAt = now + Self.second
+        case .superseded(let version): observe(version.clock, by: fanOut.client)
+        case .notOwner where !fanOut.isAcknowledged: return fallBack(fanOut)
+        default: break
+        }
+        guard let version = fanOut.write?.version, let owner = fanOut.write?.owners[index],
+            let step = fanOut.write?.receive(reply, from: owner, attempt: version)
+        else { return }
+        switch step {
+        case .finish(.written(let version, let acks)):
+            count("direct write")
+            fanOut.isAcknowledged = true
+            let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.machines.count)
+            complete(fanOut, with: .written(receipt))
+        case .retry: fanOut.mayUseNewVersion = true
+        case .wait, .finish, .storeLocally: break
+        }
+        guard fanOut.pending.isEmpty else { return }
+        if fanOut.isAcknowledged { reportMissedWrite(fanOut) } else { fallBack(fanOut) }
+    }
+
+    private func complete(_ fanOut: SimulatedFanOut, with response: Response) {
+        let call = calls[fanOut.call]
+        let id = RequestID(session: clients[call.client].session, number: UInt64(fanOut.call))
+        reply(response, to: id, from: machines[call.machine])
+    }
+
+    /// Ends an acknowledged write, and asks an owner that has it to store hints for the others.
+    private func reportMissedWrite(_ fanOut: SimulatedFanOut) {
+        fanOuts[fanOut.call] = nil
+        guard let write = fanOut.write, !write.missing.isEmpty,
+            let holder = write.owners.firstIndex(where: write.holders.contains)
+        else { return }
+        count("direct write that an owner missed")
+        var output = IOBuffer()
+        for owner in write.missing {
+            let message = MissedWriteMessage(owner: owner, version: write.version, key: fanOut.key)
+            output.appendFrame(
+                FrameHeader(kind: FrameKind.missedWrite.rawValue, requestID: 0),
+                body: message.encoded())
+        }
+        send(output.bytes, toOwner: fanOut.machines[holder], call: fanOut.call)
+    }
+
+    /// Retries the call with a node as its coordinator. A write that a read may already have seen
+    /// keeps its version; any other write gets a higher one.
+    private func fallBack(_ fanOut: SimulatedFanOut) {
+        let number = fanOut.call
+        fanOuts[number] = nil
+        count(fanOut.write == nil ? "fallback of a direct read" : "fallback of a direct write")
+        log { "c\(calls[number].client) \(number) falls back to n\(calls[number].machine)" }
+        if let write = fanOut.write, !write.isCertainlyAbsent {
+            calls[number].timestampFloor = write.version.clock
+            calls[number].isRetry = true
+            if !fanOut.mayUseNewVersion, let request = calls[number].request,
+                let pinned = request.retried(write.version)
+            {
+                calls[number].unpinnedRequest = request
+                calls[number].payload = .request(pinned)
+            }
+        }
+        sendToNode(number)
+    }
+
+    /// Sends a write as a new one if the attempt whose version it reused turns out to have had no
+    /// effect. Returns whether it did.
+    func retryUnpinned(after response: Response, _ number: Int) -> Bool {
+        guard case .failure(let failure) = response, failure.code == .conflict, failure.isDefinite,
+            let request = calls[number].unpinnedRequest.take()
+        else { return false }
+        calls[number].payload = .request(request)
+        calls[number].timestampFloor = nil
+        calls[number].isRetry = false
+        sendToNode(number)
+        return true
+    }
+
+    private func sendToNode(_ number: Int) {
+        queue.add(
+            .request(machine: calls[number].machine, operation: number), at: now + clientLatency())
+    }
+}

@@ -1,0 +1,181 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// A simulated Redis client. It has one connection, and one pipeline in flight at a time.
+final class SimulatedRedisClient {
+    let number: Int
+    var session: SimulatedRedisSession?
+    /// The operations that await their replies, oldest first.
+    var pipeline: [RedisOperation] = []
+    /// Number of replies received for the commands of the oldest operation.
+    var replyCount = 0
+    var pipelineCount = 0
+    /// Whether an operation of the latest pipeline got an error or no reply.
+    var hasFailed = false
+
+    init(number: Int) { self.number = number }
+}
+
+/// Simulated Redis clients: sends their pipelines, decodes the replies and runs the final checks.
+extension Simulator {
+    /// The client that sends the commands of the final checks. The others run the workload.
+    private var finalClient: SimulatedRedisClient { redisClients[0] }
+
+    func beginRedisClients() {
+        guard plan.hasRedisClients else { return }
+        redisClients = (0...3).map(SimulatedRedisClient.init)
+        for client in redisClients { scheduleNextPipeline(of: client) }
+    }
+
+    private func scheduleNextPipeline(of client: SimulatedRedisClient) {
+        guard areClientsEnabled, client !== finalClient else { return }
+        let pause = Int64.random(in: 0...60_000_000, using: &random)
+        queue.add(.redis(.next(client: client.number)), at: now + pause)
+    }
+
+    func beginPipeline(of client: SimulatedRedisClient) {
+        guard areClientsEnabled, client.pipeline.isEmpty else { return }
+        if let session = client.session, random.oneIn(8) { close(session) }
+        send(redis.pipeline(&random), of: client)
+    }
+
+    private func send(_ pipeline: [RedisOperation], of client: SimulatedRedisClient) {
+        client.session = client.session ?? openRedisSession(client: client.number)
+        client.hasFailed = client.session == nil
+        guard let session = client.session else {
+            for operation in pipeline {
+                _ = redis.record(.error("ERR no node is up; nothing was sent"), to: operation)
+            }
+            return scheduleNextPipeline(of: client)
+        }
+        (client.pipeline, client.replyCount) = (pipeline, 0)
+        client.pipelineCount += 1
+        var output = IOBuffer()
+        for command in pipeline.flatMap(\.commands) {
+            log {
+                let text = command.map { $0.prefix(24) }.joined(separator: " ")
+                return "r\(client.number) at n\(session.machine): \(text)"
+            }
+            output.appendCommand(command.map { Array($0.utf8) })
+        }
+        send(output.bytes, on: session)
+        let timeout = RedisClientEvent.timeout(
+            client: client.number, pipeline: client.pipelineCount)
+        queue.add(.redis(timeout), at: now + clientTimeout)
+    }
+
+    func receive(_ bytes: [UInt8], on session: SimulatedRedisSession) {
+        let client = redisClients[session.client]
+        guard client.session === session else { return }
+        session.replies.append(bytes)
+        while !session.replies.isEmpty {
+            let result = session.decoder.next(UnsafeRawBufferPointer(session.replies.readable))
+            guard result != .needMore else { return }
+            guard case .reply(let reply, let length) = result, !client.pipeline.isEmpty else {
+                violations.append("redis: an invalid or surplus reply: \(result)")
+                return abandon(session)
+            }
+            session.replies.consume(length)
+            handle(reply, of: client)
+        }
+    }
+
+    private func handle(_ reply: RESPValue, of client: SimulatedRedisClient) {
+        let operation = client.pipeline[0]
+        client.replyCount += 1
+        guard client.replyCount == operation.commands.count else {
+            if reply != .simple(client.replyCount == 1 ? "OK" : "QUEUED") {
+                violations.append("redis: unexpected reply in a MULTI block: \(reply)")
+            }
+            return
+        }
+        log { "r\(client.number) \(operation.name) ← \(Self.summary(reply))" }
+        client.pipeline.removeFirst()
+        client.replyCount = 0
+        client.hasFailed = client.hasFailed || reply.isError
+        if let violation = redis.record(reply, to: operation) {
+            violations.append("redis: \(violation)")
+        }
+        countReply(reply, to: operation)
+        if client.pipeline.isEmpty { scheduleNextPipeline(of: client) }
+    }
+
+    private static func summary(_ reply: RESPValue) -> String {
+        reply.numbers.isEmpty ? "\(reply)" : "\(reply.numbers)"
+    }
+
+    private func countReply(_ reply: RESPValue, to operation: RedisOperation) {
+        if case .error(let text) = reply {
+            return count(text.hasPrefix("OOM") ? "Redis error OOM" : "Redis error, other")
+        }
+        guard case .add(let index, _) = operation.purpose else {
+            return count("Redis \(operation.name)")
+        }
+        let collection = redis.collections[index]
+        let size = isChunked(Key(collection.keys[0])) ? "chunked" : "small"
+        count("add to a \(size) \(collection.kind.rawValue)")
+    }
+
+    private func close(_ session: SimulatedRedisSession) {
+        redisClients[session.client].session = nil
+        transmit(.closed(session), on: session)
+    }
+
+    /// Closes a connection after a timeout or a crash. The outcomes of its operations are unknown.
+    func abandon(_ session: SimulatedRedisSession) {
+        let client = redisClients[session.client]
+        guard client.session === session else { return }
+        close(session)
+        guard !client.pipeline.isEmpty else { return }
+        log { "r\(client.number) abandoned" }
+        (client.pipeline, client.hasFailed) = ([], true)
+        scheduleNextPipeline(of: client)
+    }
+}
+
+/// The Redis commands that follow the faults.
+extension Simulator {
+    /// Frees the memory, without which the replicas could not converge.
+    func deleteBallast() {
+        guard plan.fullMemory != nil else { return }
+        perform("delete the ballast") { RedisWorkload.ballastDeletes }
+    }
+
+    /// Checks the histories of the Redis clients, and then a FLUSHALL while they are running.
+    func checkRedisHistory() {
+        guard plan.hasRedisClients else { return }
+        perform("read the registers") { redis.registers.indices.map { redis.read(register: $0) } }
+        readCollections()
+        violations += redis.registerViolations().map { "redis: \($0)" }
+        areClientsEnabled = true
+        for client in redisClients { scheduleNextPipeline(of: client) }
+        run(until: now + Self.second / 10)
+        perform("flush all keys") { [redis.flush()] }
+        run(until: now + Self.second / 10)
+        areClientsEnabled = false
+        wait(until: "the Redis clients to stop", atMost: 10) { simulator in
+            simulator.redisClients.allSatisfy(\.pipeline.isEmpty)
+        }
+        readCollections()
+        violations += redis.collectionViolations().map { "redis: \($0)" }
+    }
+
+    private func readCollections() {
+        perform("read the collections") {
+            redis.collections.indices.map { redis.read(collection: $0) }
+        }
+    }
+
+    /// Sends a pipeline until all of its operations succeed, and reports a violation after three
+    /// attempts.
+    private func perform(_ goal: String, _ pipeline: () -> [RedisOperation]) {
+        for _ in 0..<3 {
+            send(pipeline(), of: finalClient)
+            while !finalClient.pipeline.isEmpty { run(until: now + Self.second / 100) }
+            guard finalClient.hasFailed else { return }
+            if let session = finalClient.session { close(session) }
+            run(until: now + Self.second)
+        }
+        violations.append("redis: cannot \(goal) after the faults")
+    }
+}
