@@ -269,6 +269,9 @@ extension Client {
                     + " was sent"
             )
         }
+        if let text = Key.validationError(key.bytes) {
+            throw Failure(.badRequest, "\(text); nothing was sent")
+        }
         return key
     }
 }

@@ -161,7 +161,7 @@ package struct Node: ~Copyable {
     package mutating func endBatch() {
         let hasBatched = isBatching || !atomicCommands.ready.isEmpty
         isBatching = false
-        if hasBatched { startReady() }
+        if hasBatched || replica.store.hasChangedCollections { startReady() }
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier
@@ -172,6 +172,9 @@ package struct Node: ~Copyable {
             while let key = atomicCommands.ready.popLast() {
                 atomicCommands.startRound(on: key, &context, &replica)
                 dispatchEvents()
+            }
+            if replica.store.hasChangedCollections {
+                atomicCommands.checkChangedCollections(&context, &replica)
             }
             if context.replies.order.hasReady { startQueuedRequests() }
         } while !atomicCommands.ready.isEmpty

@@ -151,10 +151,11 @@ extension RecordStore {
         partitions[number].add(isTombstone, expiry, clock, size)
         totals.add(isTombstone, expiry, clock, size)
         guard !isTombstone else { return }
+        if source.contentType.isChunked { didStoreRoot(source.key, replacing: stored) }
         if source.contentType.isChunk {
             partitions[number].chunks += 1
             totals.chunks += 1
-            newChunks.append(Key(Array(source.key)))
+            chunkDirectory.insert(Array(source.key))
         } else if source.key.first == Self.databasePrefix {
             addToCounters(source.key, number, expires: expiry != 0, by: 1)
         }
@@ -181,7 +182,9 @@ extension RecordStore {
         partitions[partition].remove(isTombstone, expiry, record.size)
         totals.remove(isTombstone, expiry, record.size)
         guard !isTombstone else { return }
+        if record.contentType.isChunked { chunkDirectory.changed.append(Key(Array(record.key))) }
         if record.contentType.isChunk {
+            chunkDirectory.remove(Array(record.key))
             partitions[partition].chunks -= 1
             totals.chunks -= 1
         } else if record.key.first == Self.databasePrefix {

@@ -20,9 +20,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var expiryScan = ExpiryScan()
     var evictor: EvictionScanState
     var versionHistory = SupersededVersions()
-    /// The keys of the chunks (separately stored sections of large collections) written since the
-    /// last `takeNewChunks`. May contain duplicates.
-    var newChunks: [Key] = []
+    var chunkDirectory = ChunkDirectory()
     package var keyspaceEvents = KeyspaceEventBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
     var corruptOnDisk: [Partition] = []
@@ -95,14 +93,6 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// Each page is returned once.
     package mutating func takeUpcomingPage() -> HugePageToPrefault? { segments.upcoming.take() }
 
-    /// The number of stored chunks: sections of large collections, each under its own internal key.
-    package var chunks: Int { totals.chunks }
-
-    package mutating func takeNewChunks() -> [Key] {
-        defer { newChunks = [] }
-        return newChunks
-    }
-
     package var statistics: StoreStatistics {
         StoreStatistics(
             liveKeys: liveKeys, tombstones: totals.tombstones,
@@ -136,6 +126,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         segments.removeAll()
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
+        chunkDirectory = ChunkDirectory()
         compactor.reset()
         evictor = EvictionScanState(configuration)
         expiryScan.reset()

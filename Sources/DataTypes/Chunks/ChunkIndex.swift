@@ -94,8 +94,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
 
     var hasNewChunks: Bool { chunks.contains { $0.new != nil } }
 
-    /// The names of the stored chunks. A chunk's key is the collection's key with the name as a
-    /// suffix.
+    /// The names of the stored chunks; see `InternalKey.chunk`.
     var names: [[UInt8]] { chunks.indices.compactMap(name) }
 
     private func name(_ index: Int) -> [UInt8]? {
@@ -137,7 +136,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     /// Replaces the lines of a chunk. An empty chunk is removed, and a neighbour takes over its
     /// range.
     mutating func set(_ index: Int, to text: [UInt8]) {
-        // The index can be empty if a client deleted the last chunk directly by its key.
+        // The index is empty if the same command has already removed its last chunk.
         guard index < chunks.count else {
             if !text.isEmpty { self = Self(text) }
             return

@@ -2,8 +2,8 @@ package import GrepvineDistCore
 
 /// A list that is too large for one record (design decision 0048). The root record holds the
 /// elements at both ends, in the usual text format. The elements in between are stored in *chunks*
-/// of the same format, each under its own key that is written only once. A push or pop therefore
-/// writes a few kilobytes, even on a very long list.
+/// of the same format, each under an `InternalKey` that is written only once. A push or pop
+/// therefore writes a few kilobytes, even on a very long list.
 ///
 /// The root record begins with a line of four numbers: the size of the chunk index, the size of the
 /// head, and the element count and size of all chunks. One line per chunk follows, with its name,
@@ -11,7 +11,7 @@ package import GrepvineDistCore
 /// which no element line does.
 package struct ChunkedList: Sendable {
     package struct Chunk: Hashable, Sendable {
-        /// The suffix that is appended to the list's key to form the chunk's key.
+        /// Identifies the chunk within its list; see `InternalKey.chunk`.
         let name: [UInt8]
         let elements: Int
         let bytes: Int
@@ -166,49 +166,17 @@ package struct ChunkedList: Sendable {
 
     // MARK: Chunks
 
-    /// The byte between the collection's key and the chunk's name in a chunk key.
-    private static let separator = UInt8(ascii: "#")
-
-    package static func chunkKey(of chunk: [UInt8], in list: Key) -> Key {
-        Key(list.bytes + [separator] + chunk)
-    }
-
-    /// Splits a chunk key into the collection's key and the chunk's name. Returns nil if the key
-    /// has no separator.
-    package static func parseChunkKey(of chunk: Key) -> (list: Key, name: [UInt8])? {
-        guard let position = chunk.bytes.lastIndex(of: separator), position > 0 else { return nil }
-        return (Key(Array(chunk.bytes[..<position])), Array(chunk.bytes[(position + 1)...]))
-    }
-
-    /// The maximum length of a chunk name, in bytes. A chunk's key is the collection's key plus the
-    /// name; reserving this length means that, for a given key, either every name fits or none
-    /// does.
+    /// The maximum length of a chunk name, in bytes. Reserving this length means that, for a given
+    /// collection, either the key of every chunk fits or none does.
     private static let maxNameLength = 32
 
-    /// Returns a unique chunk name whose key is in the same partition as the collection, so that
-    /// both have the same owners. Returns nil if the key would be too long.
+    /// Returns a name that no other chunk of the collection has, or nil if the chunk's key would be
+    /// too long.
     static func makeChunkName(_ number: Int, _ version: Version, _ list: Key) -> [UInt8]? {
-        let partition = Partition(of: list)
+        guard list.bytes.count + InternalKey.maxChunkOverhead + maxNameLength <= Key.maxLength
+        else { return nil }
         let versionHash = FastHash.fold(version.clock.rawValue, version.origin)
-        let base = "\(String(versionHash, radix: 36)).\(String(number, radix: 36))-"
-        var name = Array(base.utf8) + Array(repeating: UInt8(ascii: "0"), count: 4)
-        guard list.bytes.count + 1 + maxNameLength <= Key.maxLength else { return nil }
-        var key = list.bytes + [separator] + name
-        // Only about one candidate name in a thousand hashes to the collection's partition, so
-        // candidates are generated in place without allocating.
-        for salt in 0..<1 << 16 {
-            var rest = salt
-            for position in 1...4 {
-                let digit = UInt8(rest % 36)
-                key[key.count - position] = digit < 10 ? 48 + digit : 87 + digit
-                rest /= 36
-            }
-            if unsafe Slot(of: key.span.bytes).partition == partition {
-                name = Array(key.suffix(name.count))
-                return name
-            }
-        }
-        return nil
+        return Array("\(String(versionHash, radix: 36)).\(String(number, radix: 36))".utf8)
     }
 
     /// Moves the elements of the first or last chunk into `head` or `tail`, which are stored under
@@ -340,8 +308,7 @@ package struct ChunkedList: Sendable {
         private let key: Key
         private let version: Version
         private(set) var all: [NewChunk] = []
-        /// Whether a chunk could not be named because the collection's key is too long for a
-        /// suffix.
+        /// Whether a chunk could not be named because the collection's key is too long.
         private(set) var hasFailed = false
 
         init(of key: Key, _ version: Version) { (self.key, self.version) = (key, version) }
@@ -354,7 +321,7 @@ package struct ChunkedList: Sendable {
             }
             all.append(
                 NewChunk(
-                    key: ChunkedList.chunkKey(of: name, in: key), text: text, contentType: type))
+                    key: InternalKey.chunk(name, of: key), text: text, contentType: type))
             return name
         }
 

@@ -72,7 +72,7 @@ extension TransactionContext {
         try transaction.prepare(
             patterns.filter { $0.contains(star) }.flatMap { pattern in
                 elements.map { Key(substitute(of: pattern, for: $0).key) }
-            }.filter { (1...Key.maxLength).contains($0.bytes.count) })
+            }.filter { Key.isValid($0.bytes) })
         if options.by?.contains(star) ?? true {
             elements = try order(elements, options, &transaction)
         } else if options.isReversed {
@@ -155,7 +155,7 @@ extension TransactionContext {
         if pattern == [UInt8(ascii: "#")] { return element }
         guard pattern.contains(star) else { return nil }
         let (key, field) = substitute(of: pattern, for: element)
-        guard (1...Key.maxLength).contains(key.count) else { return nil }
+        guard Key.isValid(key) else { return nil }
         let value = try transaction.value(of: key)
         guard let field else {
             return value?.contentType.isCollection == true ? nil : value?.bytes

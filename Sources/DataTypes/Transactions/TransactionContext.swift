@@ -79,15 +79,15 @@ package struct TransactionContext: Sendable {
             guard arguments.count > 1 else { throw .wrongArity }
             let key = arguments.remove(at: 1)
             var value = try stored(key)
-            let chunks = loadedChunks(of: value, Key(key))
+            let chunks = try loadedChunks(of: value, Key(key))
             value?.loadedChunks = chunks
             let reply = AtomicCommand(arguments).apply(inBatchTo: &value, context)
             if let missingChunks = value?.missingChunks, !missingChunks.isEmpty {
                 missingInput = .keys(
-                    missingChunks.map { ChunkedList.chunkKey(of: $0, in: Key(key)) })
+                    missingChunks.map { InternalKey.chunk($0, of: Key(key)) })
                 return Self.missingInputReply
             }
-            replace(Key(key), by: value)
+            update(Key(key), to: value)
             return reply
         } catch {
             if !error.missingChunks.isEmpty {
@@ -128,7 +128,7 @@ package struct TransactionContext: Sendable {
         guard var value = try stored(key), value.contentType == .chunkedStream else {
             return try self.value(of: key)
         }
-        value.loadedChunks = loadedChunks(of: value, Key(key))
+        value.loadedChunks = try loadedChunks(of: value, Key(key))
         return value
     }
 
@@ -137,7 +137,7 @@ package struct TransactionContext: Sendable {
         let missingChunks = Set(names)
         return values.flatMap { key, value in
             (value?.chunkNames ?? []).filter { missingChunks.contains($0) }.map {
-                ChunkedList.chunkKey(of: $0, in: key)
+                InternalKey.chunk($0, of: key)
             }
         }.sorted()
     }
@@ -145,10 +145,7 @@ package struct TransactionContext: Sendable {
     /// Returns the value of a key as stored. If the key is not loaded, sets `missingInput` and
     /// throws.
     mutating func stored(_ key: [UInt8]) throws(CommandFailure) -> StoredValue? {
-        guard (1...Key.maxLength).contains(key.count) else {
-            throw CommandFailure(
-                text: "ERR key is \(key.count) bytes, the limit is 1 to \(Key.maxLength) bytes")
-        }
+        if let text = Key.validationError(key) { throw CommandFailure(text: "ERR \(text)") }
         if let value = values[Key(key)] { return value }
         missingInput = .keys([Key(key)])
         throw CommandFailure(text: "")
@@ -174,20 +171,7 @@ package struct TransactionContext: Sendable {
                     + " (max-value-size)")
         }
         _ = try stored(key)
-        replace(Key(key), by: value)
-    }
-
-    /// Replaces a key's value. Loaded chunks of the old value that the new one does not reference
-    /// are deleted in the same transaction; those not loaded are garbage-collected later.
-    private mutating func replace(_ key: Key, by value: StoredValue?) {
-        if values.count > 1, let old = values[key] ?? nil, old.contentType.isChunked {
-            let remaining = Set(value?.chunkNames ?? [])
-            for name in old.chunkNames where !remaining.contains(name) {
-                let chunk = ChunkedList.chunkKey(of: name, in: key)
-                if values[chunk] != nil { update(chunk, to: nil) }
-            }
-        }
-        update(key, to: value)
+        update(Key(key), to: value)
     }
 
     private mutating func update(_ key: Key, to value: StoredValue?) {
@@ -196,14 +180,19 @@ package struct TransactionContext: Sendable {
     }
 
     /// Returns the contents of the collection's loaded chunks, by name.
-    private func loadedChunks(of value: StoredValue?, _ key: Key) -> [[UInt8]: [UInt8]] {
+    private func loadedChunks(
+        of value: StoredValue?, _ key: Key
+    ) throws(CommandFailure) -> [[UInt8]: [UInt8]] {
         var loadedChunks: [[UInt8]: [UInt8]] = [:]
         // Chunks are loaded as keys of their own, so if the collection is the only loaded key, none
         // of its chunks is loaded.
         guard values.count > 1 else { return loadedChunks }
         for name in value?.chunkNames ?? [] {
-            guard let chunk = values[ChunkedList.chunkKey(of: name, in: key)] else { continue }
-            loadedChunks[name] = chunk?.bytes ?? []
+            guard let chunk = values[InternalKey.chunk(name, of: key)] else { continue }
+            guard let chunk else {
+                throw CommandFailure(text: "ERR a chunk of the collection is missing")
+            }
+            loadedChunks[name] = chunk.bytes
         }
         return loadedChunks
     }
@@ -211,7 +200,7 @@ package struct TransactionContext: Sendable {
     /// Returns a chunked collection as one parsed value.
     private mutating func reassembled(
         _ value: StoredValue, of key: Key
-    ) throws(CommandFailure) -> StoredValue? {
+    ) throws(CommandFailure) -> StoredValue {
         let bytes = value.totalSize
         guard bytes <= ChunkedList.maxLoadSize else {
             throw CommandFailure(
@@ -219,10 +208,12 @@ package struct TransactionContext: Sendable {
                     + " \(ChunkedList.maxLoadSize)")
         }
         var value = value
-        value.loadedChunks = loadedChunks(of: value, key)
+        value.loadedChunks = try loadedChunks(of: value, key)
         guard var reassembled = value.reassembled() else {
-            guard !value.missingChunks.isEmpty else { return nil }
-            missingInput = .keys(value.missingChunks.map { ChunkedList.chunkKey(of: $0, in: key) })
+            guard !value.missingChunks.isEmpty else {
+                throw CommandFailure(text: "ERR the collection's list of chunks is corrupt")
+            }
+            missingInput = .keys(value.missingChunks.map { InternalKey.chunk($0, of: key) })
             throw CommandFailure(text: "")
         }
         reassembled.parse()

@@ -19,24 +19,9 @@ package struct CommitRecord: Hashable, Sendable {
         }
 
         package var key: Key {
-            let name = "@commit/{\(Self.hashTags[Int(partition.number)])}"
-            return Key(Array("\(name)\(ballot.origin.hexadecimal)-\(index)".utf8))
+            InternalKey.key(
+                in: partition, suffix: Array("t\(ballot.origin.hexadecimal)-\(index)".utf8))
         }
-
-        /// For each partition, the smallest number n for which the hash tag `{n}` puts a key there.
-        private static let hashTags: [Int] = {
-            var hashTags = Array(repeating: -1, count: Partition.count)
-            var (missing, number) = (Partition.count, 0)
-            while missing > 0 {
-                let partition = Int(Partition(of: Key(Array("\(number)".utf8))).number)
-                if hashTags[partition] < 0 {
-                    hashTags[partition] = number
-                    missing -= 1
-                }
-                number += 1
-            }
-            return hashTags
-        }()
     }
 
     /// The maximum size in bytes, chosen to fit into one frame between nodes.

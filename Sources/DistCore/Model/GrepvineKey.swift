@@ -2,7 +2,8 @@
 ///
 /// As in Redis Cluster, if a key contains a non-empty hash tag, such as `{user1}` in
 /// `{user1}:name`, only the tag is hashed, so keys with the same tag are stored on the same nodes.
-/// The length is checked when the key is used in a request, not when it is created.
+/// Keys that begin with the byte 0xFF followed by `grepvine` are reserved. A key is checked when it
+/// is used in a request, not when it is created.
 public struct GrepvineKey: Hashable, Sendable {
     /// The raw bytes of the key.
     public let bytes: [UInt8]

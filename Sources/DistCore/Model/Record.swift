@@ -22,7 +22,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     /// under a key.
     package static let metadataRecord = GrepvineContentType(rawValue: 14)
     /// One chunk of a collection that is too large for a single value (`ChunkedList`,
-    /// `ChunkedTable`). Grep searches it, but its key is hidden from listings.
+    /// `ChunkedTable`). It is stored under an `InternalKey`.
     package static let chunk = GrepvineContentType(rawValue: 13)
     /// A chunk of a large sorted set's index by member name. Grep does not need it, because the
     /// same members are in the set's other chunks.
@@ -47,7 +47,9 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     package var isChunk: Bool { self == .chunk || self == .chunkByName }
 
     /// Whether this is a collection that stores most of its elements in separate chunks.
-    package var isChunked: Bool { self == .chunkedList || self == .chunkedStream || isChunkedTable }
+    package var isChunked: Bool {
+        rawValue >= Self.chunkedList.rawValue && rawValue <= Self.chunkedStream.rawValue
+    }
 
     /// Whether this is a chunked hash, set or sorted set (`ChunkedTable`).
     package var isChunkedTable: Bool {

@@ -40,6 +40,8 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
         public static let clockSkew = Code(rawValue: "clock-skew")
         /// The request lost repeatedly to concurrent writes to the same key.
         public static let conflict = Code(rawValue: "conflict")
+        /// A part of a large collection is missing on its replicas, as after the loss of disks.
+        public static let dataLoss = Code(rawValue: "data-loss")
         /// The connection closed before the reply arrived.
         public static let disconnected = Code(rawValue: "disconnected")
         /// The request was cancelled before it completed.

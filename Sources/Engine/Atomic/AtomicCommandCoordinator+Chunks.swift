@@ -9,12 +9,22 @@ struct PaxosRoundChunkState {
     /// chunks. It is saved while the chunks are being loaded.
     var outcome: ReadCoordinator.Outcome?
     var loaded: [[UInt8]: [UInt8]] = [:]
-    /// Number of chunk reads or writes in flight.
+    /// Names of the chunks that are being read.
+    var reading: Set<[UInt8]> = []
+    /// Number of chunk writes in flight.
     var outstanding = 0
     /// The collection's main record, which is written after its new chunks.
     var mainRecord: Record?
     /// Names of the chunks that the new main record no longer references.
     var dropped: [[UInt8]] = []
+    /// Names of the new chunks that replicas may have stored.
+    var added: [[UInt8]] = []
+    /// The failure of a chunk write, if any.
+    var failure: Failure?
+    /// Whether a quorum does not have one of the chunks that the round needs.
+    var isIncomplete = false
+    /// Whether a chunk was evicted, which means that the whole collection was.
+    var isEvicted = false
 }
 
 /// Chunk reads and writes of the proposer. Chunks are in the same partition as their collection, so
@@ -39,10 +49,10 @@ extension AtomicCommandCoordinator {
             return continueRound(on: collection, reading: outcome, &context, &replica)
         }
         queues[collection]?.round?.chunks.outcome = outcome
-        queues[collection]?.round?.chunks.outstanding = missing.count
+        queues[collection]?.round?.chunks.reading = Set(missing)
         for name in missing {
             context.read(
-                ChunkedList.chunkKey(of: name, in: collection), under: nil,
+                InternalKey.chunk(name, of: collection), under: nil,
                 for: .chunk(collection, name),
                 until: deadline)
         }
@@ -53,7 +63,7 @@ extension AtomicCommandCoordinator {
         _ name: [UInt8], of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> [UInt8]? {
         let stored = replica.loadRecord(
-            ChunkedList.chunkKey(of: name, in: key), Partition(of: key), &context)
+            InternalKey.chunk(name, of: key), Partition(of: key), &context)
         guard let stored, stored.kind == .value, stored.contentType.isChunk else { return nil }
         return stored.value
     }
@@ -62,8 +72,9 @@ extension AtomicCommandCoordinator {
         _ name: [UInt8], of collection: Key, _ found: ReadCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        // The read may belong to an earlier round, which has failed.
         guard let state = queues[collection]?.round?.chunks, let outcome = state.outcome,
-            state.outstanding > 0
+            queues[collection]?.round?.chunks.reading.remove(name) != nil
         else { return }
         switch found {
         case .value(let record): queues[collection]?.round?.chunks.loaded[name] = record.value
@@ -71,22 +82,28 @@ extension AtomicCommandCoordinator {
             releasePromise(queues[collection]?.round?.ballot, on: collection, &context, &replica)
             let failure = quorumFailure.failure(naming: { context.name(of: $0) })
             return finishRound(collection, .failure(failure), &context, &replica)
-        case .tombstone, .evicted, .expired, .absent:
-            queues[collection]?.round?.chunks.loaded[name] = []
+        case .evicted: queues[collection]?.round?.chunks.isEvicted = true
+        case .tombstone, .expired, .absent: queues[collection]?.round?.chunks.isIncomplete = true
         }
-        queues[collection]?.round?.chunks.outstanding -= 1
-        guard state.outstanding == 1 else { return }
-        // A chunk may be missing because another writer replaced it after the main record was read,
-        // so restart the round. If the main record is then unchanged, the chunk was deleted
-        // directly by its key.
-        if queues[collection]?.round?.chunks.loaded.values.contains([]) == true,
-            queues[collection]?.versionWithMissingChunks != outcome.version
-        {
+        guard let round = queues[collection]?.round, round.chunks.reading.isEmpty else { return }
+        guard round.chunks.isIncomplete, !round.chunks.isEvicted else {
+            return continueRound(on: collection, reading: outcome, &context, &replica)
+        }
+        releasePromise(round.ballot, on: collection, &context, &replica)
+        // Another writer may have replaced the chunk after the main record was read, so restart the
+        // round. If the main record is then unchanged, the chunk is lost.
+        guard queues[collection]?.versionWithMissingChunks == outcome.version else {
             queues[collection]?.versionWithMissingChunks = outcome.version
-            releasePromise(queues[collection]?.round?.ballot, on: collection, &context, &replica)
             return requeueRound(collection)
         }
-        continueRound(on: collection, reading: outcome, &context, &replica)
+        finishRound(collection, .failure(Self.chunkLost(of: collection)), &context, &replica)
+    }
+
+    static func chunkLost(of collection: Key) -> Failure {
+        Failure(
+            .dataLoss,
+            "a chunk of the collection '\(collection)' is missing on its replicas (delete the key"
+                + " or restore it from a backup); nothing was written")
     }
 
     /// Starts phase 2 by writing the round's result. The new chunks of a chunked collection are
@@ -99,12 +116,7 @@ extension AtomicCommandCoordinator {
     ) {
         var records = context.records(of: key, value, under: ballot)
         let mainRecord = records.removeLast()
-        if let old, old.contentType.isChunked {
-            queues[key]?.round?.chunks.dropped =
-                mainRecord.contentType.isChunked
-                ? ChunkedList.names(in: old.bytes, missingFrom: mainRecord.value)
-                : ChunkedList.names(in: old.bytes)
-        }
+        queues[key]?.round?.chunks.dropped = mainRecord.chunksDropped(from: old)
         guard !records.isEmpty else {
             return context.write(
                 mainRecord, for: .atomic(key), isSingleRecord: true,
@@ -112,32 +124,29 @@ extension AtomicCommandCoordinator {
         }
         queues[key]?.round?.chunks.mainRecord = mainRecord
         queues[key]?.round?.chunks.outstanding = records.count
-        for chunk in records { context.write(chunk, for: .chunk(key, ballot)) }
+        for chunk in records { context.write(chunk, for: .chunk(chunk.key, ballot)) }
     }
 
     mutating func handleChunkWrite(
-        _ ballot: Version, of collection: Key, _ outcome: WriteCoordinator.Outcome,
+        _ ballot: Version, of chunk: Key, _ outcome: WriteCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let round = queues[collection]?.round, round.ballot == ballot,
-            let record = round.chunks.mainRecord
+        guard let (collection, name) = InternalKey.parseChunk(chunk.bytes),
+            queues[collection]?.round?.ballot == ballot
         else { return }
-        switch outcome {
-        case .written: break
-        case .conflict, .failed:
-            // The collection's main record, which lists its chunks, does not reference the new
-            // chunks yet, so none of the commands was applied.
-            queues[collection]?.round?.chunks.mainRecord = nil
-            releasePromise(ballot, on: collection, &context, &replica)
-            var failure = Failure(
-                .unavailable, "no quorum accepted a chunk of the collection")
-            if case .failed(let quorumFailure) = outcome {
-                failure = quorumFailure.failure(naming: { context.name(of: $0) })
-            }
-            return finishRound(collection, .failure(failure.with(.notApplied)), &context, &replica)
+        if outcome.mayHaveStored { queues[collection]?.round?.chunks.added.append(name) }
+        if let failure = outcome.chunkFailure(context) {
+            queues[collection]?.round?.chunks.failure = failure
         }
         queues[collection]?.round?.chunks.outstanding -= 1
-        guard round.chunks.outstanding == 1 else { return }
+        guard let round = queues[collection]?.round, round.chunks.outstanding == 0,
+            let record = round.chunks.mainRecord
+        else { return }
+        if let failure = round.chunks.failure {
+            releasePromise(ballot, on: collection, &context, &replica)
+            deleteChunks(round.chunks.added, of: collection, &context)
+            return finishRound(collection, .failure(failure), &context, &replica)
+        }
         context.write(
             record, for: .atomic(collection), isSingleRecord: true, replies: round.forwardedReplies)
     }
@@ -145,7 +154,7 @@ extension AtomicCommandCoordinator {
     /// Deletes chunks that their collection no longer references, except those that are pinned.
     func deleteChunks(_ names: [[UInt8]], of collection: Key, _ context: inout NodeContext) {
         for name in names where !pinnedChunks.contains(name, of: collection) {
-            let chunk = ChunkedList.chunkKey(of: name, in: collection)
+            let chunk = InternalKey.chunk(name, of: collection)
             let ballot = context.clock.nextBallot(at: context.now.wall)
             context.write(Record(chunk, nil, ballot), for: .cleanup)
         }
@@ -162,5 +171,41 @@ extension NodeContext {
         return split.chunks.map {
             Record(key: $0.key, version: ballot, contentType: $0.contentType, value: $0.text)
         } + [Record(key, split.value, ballot)]
+    }
+}
+
+extension Record {
+    /// Returns the names of the chunks that `old` lists and that this record, which replaces it,
+    /// does not.
+    func chunksDropped(from old: StoredValue?) -> [[UInt8]] {
+        guard let old, old.contentType.isChunked else { return [] }
+        return contentType.isChunked
+            ? ChunkedList.names(in: old.bytes, missingFrom: value)
+            : ChunkedList.names(in: old.bytes)
+    }
+}
+
+extension WriteCoordinator.Outcome {
+    /// Whether the write of a new chunk has or may have reached a quorum.
+    var mayHaveStored: Bool {
+        switch self {
+        case .written: true
+        case .conflict(_, let isDefinite): !isDefinite
+        case .failed(let failure): !failure.isDefinite
+        }
+    }
+
+    /// The failure of a command whose new chunk was not stored; nil if it was. No record references
+    /// the chunk yet, so the command has had no effect.
+    func chunkFailure(_ context: borrowing NodeContext) -> Failure? {
+        switch self {
+        case .written: nil
+        case .conflict:
+            Failure(
+                .unavailable, cause: "no quorum accepted a chunk of the collection",
+                outcome: .notApplied)
+        case .failed(let failure):
+            failure.failure(naming: { context.name(of: $0) }).with(.notApplied)
+        }
     }
 }

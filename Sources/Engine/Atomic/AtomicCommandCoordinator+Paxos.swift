@@ -54,8 +54,8 @@ extension AtomicCommandCoordinator {
         case .transaction(let id): run(id, writing: outcome, &context, &replica)
         case .transactionRecovery(let transaction):
             handleRecoveryWrite(outcome, of: transaction, &context, &replica)
-        case .chunk(let collection, let ballot):
-            handleChunkWrite(ballot, of: collection, outcome, &context, &replica)
+        case .chunk(let chunk, let ballot):
+            handleChunkWrite(ballot, of: chunk, outcome, &context, &replica)
         case .client, .retry, .readRepair, .cleanup: break
         }
     }
@@ -178,13 +178,15 @@ extension AtomicCommandCoordinator {
         }
         value?.loadedChunks = round.chunks.loaded
         let before = value
+        if round.chunks.isEvicted { value = nil }
         let hasChanged: Bool
         (round.replies, hasChanged) = apply(round.batch, on: key, to: &value, version, &context)
         if let missing = value?.missingChunks, !missing.isEmpty {
             return loadChunks(missing, of: key, outcome, &context, &replica)
         }
         queues[key]?.round = round
-        guard hasChanged || round.batch.contains(where: \.command.isNoOp) else {
+        guard hasChanged || round.chunks.isEvicted || round.batch.contains(where: \.command.isNoOp)
+        else {
             releasePromise(round.ballot, on: key, &context, &replica)
             return finishRound(key, .atomic(.ok, version), &context, &replica)
         }
@@ -214,6 +216,7 @@ extension AtomicCommandCoordinator {
             finishRound(key, .atomic(.ok, version), &context, &replica)
         // The round was preempted: no quorum has accepted the record, and none ever will.
         case .conflict(_, isDefinite: true):
+            deleteChunks(round.chunks.added, of: key, &context)
             releasePromise(round.ballot, on: key, &context, &replica)
             backOff(key, &context)
         case .failed(let quorumFailure)
@@ -227,6 +230,7 @@ extension AtomicCommandCoordinator {
                 &replica)
         case .failed(let quorumFailure):
             if quorumFailure.isDefinite {
+                deleteChunks(round.chunks.added, of: key, &context)
                 releasePromise(round.ballot, on: key, &context, &replica)
             }
             var failure = quorumFailure.failure(naming: { context.name(of: $0) })

@@ -17,12 +17,12 @@ struct PinnedCollectionChunks {
     /// Pins all chunks that the root record of a collection references.
     mutating func pin(chunksOf root: [UInt8], in collection: Key, now: Instant) {
         for name in ChunkedList.names(in: root) {
-            expiries[ChunkedList.chunkKey(of: name, in: collection)] = now + Self.duration
+            expiries[InternalKey.chunk(name, of: collection)] = now + Self.duration
         }
     }
 
     func contains(_ name: [UInt8], of collection: Key) -> Bool {
-        !expiries.isEmpty && expiries[ChunkedList.chunkKey(of: name, in: collection)] != nil
+        !expiries.isEmpty && expiries[InternalKey.chunk(name, of: collection)] != nil
     }
 
     mutating func removeExpired(at now: Instant) {

@@ -9,9 +9,9 @@ extension NodeContext {
     /// Whether no effects or replies are waiting for the runtime.
     package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
 
-    /// Returns the failure for a key of `count` bytes, or nil if that length is valid.
-    package func sizeFailure(ofKey count: Int) -> Failure? {
-        (1...Key.maxLength).contains(count) ? nil : Self.invalidKeyLength(count)
+    /// Returns the failure for a key that clients may not use, or nil if the key is valid.
+    package func failure(ofKey key: some Collection<UInt8>) -> Failure? {
+        Key.validationError(key).map { Failure(.badRequest, $0) }
     }
 
     package func sizeFailure(ofValue count: Int) -> Failure? {
@@ -30,11 +30,6 @@ extension NodeContext {
             code: .overloaded, level: level, reached: 0,
             needed: level.repliesNeeded(of: owners.count),
             owners: owners.count, missing: [], isDefinite: true)
-    }
-
-    static func invalidKeyLength(_ count: Int) -> Failure {
-        Failure(
-            .badRequest, "key is \(count) bytes, the length must be 1 to \(Key.maxLength) bytes")
     }
 
     /// Returns true if this node may assign timestamps; otherwise fails the request. Peers could

@@ -13,7 +13,7 @@ struct PendingWrite {
         /// The accept phase of a Paxos round of atomic commands on the key.
         case atomic(Key)
         /// A new chunk, which must be stored before its collection references it. Carries the
-        /// collection's key and the round's ballot.
+        /// chunk's key and the round's ballot.
         case chunk(Key, Version)
         /// The write of one of a transaction's keys, or of its commit record.
         case transaction(UInt64)

@@ -12,7 +12,7 @@ extension ReadPath {
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
         _ context: inout NodeContext
     ) -> Bool {
-        guard (1...Key.maxLength).contains(key.count) else { return false }
+        guard Key.isValid(key) else { return false }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
         let level = level ?? context.configuration.readConsistency

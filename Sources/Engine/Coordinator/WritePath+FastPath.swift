@@ -17,7 +17,7 @@ extension WritePath {
     ) -> Bool {
         guard (level ?? context.configuration.writeConsistency) == .quorum,
             context.time.canAssignVersions,
-            (1...Key.maxLength).contains(key.count), value.count <= context.limits.maxValueSize
+            Key.isValid(key), value.count <= context.limits.maxValueSize
         else { return false }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)

@@ -11,7 +11,8 @@ package struct DirectClientHandler {
         /// This many requests of the frame have been served. The rest wait until the client has
         /// read its replies.
         case paused(after: Int)
-        /// The frame is malformed or is not a replica read or write. Nothing was executed.
+        /// The frame is malformed, is not a replica read or write, or reads an internal key.
+        /// Nothing was written.
         case invalid
     }
 
@@ -38,7 +39,7 @@ package struct DirectClientHandler {
         case .write:
             guard
                 let reply = replica.replicaWrite(
-                    body, maxValueSize: context.limits.maxValueSize, &context)
+                    body, maxValueSize: context.limits.maxValueSize, isFromClient: true, &context)
             else {
                 return .invalid
             }
@@ -48,7 +49,8 @@ package struct DirectClientHandler {
             output.appendFrame(header, body: WriteReplyMessage(reply).encoded())
             return .done
         case .read:
-            guard let (wantsValue, key) = ReadMessage.decode(body) else { return .invalid }
+            guard let (wantsValue, key) = ReadMessage.decode(body), !InternalKey.contains(key)
+            else { return .invalid }
             read(key, header.requestID, wantsValue: wantsValue, &output, &context, &replica)
             return .done
         case .writeBatch: return handleWriteBatch(body, &context, &replica)
@@ -75,7 +77,10 @@ package struct DirectClientHandler {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let fits = record.valueLength <= context.limits.maxValueSize
-            let reply = fits ? replica.mergeRemote(record, hash, &context) : .refused(.tooLarge)
+            let reply: WriteCoordinator.Reply =
+                InternalKey.contains(record.key)
+                ? .refused(.badRequest)
+                : fits ? replica.mergeRemote(record, hash, &context) : .refused(.tooLarge)
             recordMetrics(reply, &context)
             if case .accepted = reply {
                 outbox.add(
@@ -104,6 +109,7 @@ package struct DirectClientHandler {
         for index in batch.indices.dropFirst(completed) {
             guard output.count + outbox.count < limit else { return .paused(after: index) }
             let (id, hash, key) = batch.item(index, in: replica.store)
+            guard !InternalKey.contains(key) else { return .invalid }
             let state = replica.appendBatchedReply(
                 id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox, &context
             )

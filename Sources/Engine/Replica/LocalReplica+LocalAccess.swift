@@ -17,7 +17,7 @@ extension LocalReplica {
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?,
         _ context: inout NodeContext
     ) -> LocalRead {
-        guard key.count > 0, key.count <= Key.maxLength,
+        guard Key.isValid(key),
             canReadLocally(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsCoordinator }
         guard let record = load(key, hash, &context), record.isLive(at: context.now.wall) else {
@@ -66,7 +66,7 @@ extension LocalReplica {
         value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?,
         _ context: inout NodeContext
     ) -> LocalWrite {
-        guard key.count > 0, key.count <= Key.maxLength, value.count <= context.limits.maxValueSize
+        guard Key.isValid(key), value.count <= context.limits.maxValueSize
         else {
             return .needsCoordinator
         }

@@ -7,11 +7,13 @@ import GrepvineTransport
 extension LocalReplica {
     /// Decodes, validates and merges a replica write. Returns nil if the message is malformed.
     mutating func replicaWrite(
-        _ body: UnsafeRawBufferPointer, maxValueSize: Int, _ context: inout NodeContext
+        _ body: UnsafeRawBufferPointer, maxValueSize: Int, isFromClient: Bool = false,
+        _ context: inout NodeContext
     ) -> WriteCoordinator.Reply? {
         guard let (message, bytes) = WriteMessage.decode(body),
             let record = RecordView.validated(bytes, checkingCRC: false)
         else { return nil }
+        if isFromClient, InternalKey.contains(record.key) { return .refused(.badRequest) }
         guard record.valueLength <= maxValueSize else { return .refused(.tooLarge) }
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             return .refused(.clockSkew)

@@ -360,7 +360,9 @@ extension LocalReplica {
 
     mutating func takeKeyEvents() -> [KeyspaceEventBuffer.Event] { store.keyspaceEvents.take() }
 
-    mutating func takeNewChunks() -> [Key] { store.takeNewChunks() }
+    mutating func takeChangedCollections() -> [Key] { store.takeChangedCollections() }
+
+    mutating func evictCollection(_ key: Key) { store.evictCollection(key) }
 
     mutating func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
 }
@@ -373,6 +375,7 @@ extension LocalReplica {
     /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
     mutating func restore(_ persisted: PersistedLogContents, _ context: inout NodeContext) {
         persistence.restore(persisted, &store, &horizons, &promises, &context)
+        store.migrateLegacyChunks()
         if !persisted.segments.isEmpty { partitions.waitForTime() }
     }
 

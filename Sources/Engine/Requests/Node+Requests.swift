@@ -187,7 +187,7 @@ extension Node {
             context.reply(.failure(notReadyFailure), to: id)
             return false
         }
-        guard let failure = context.sizeFailure(ofKey: key.bytes.count) else { return true }
+        guard let failure = context.failure(ofKey: key.bytes) else { return true }
         context.reply(.failure(failure), to: id)
         return false
     }

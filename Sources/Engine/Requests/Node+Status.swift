@@ -41,9 +41,7 @@ extension Node {
 
     func keyPlacement(of key: Key) -> Response {
         guard let topology = context.topology else { return .failure(notReadyFailure) }
-        guard !key.bytes.isEmpty, key.bytes.count <= Key.maxLength else {
-            return .failure(NodeContext.invalidKeyLength(key.bytes.count))
-        }
+        if let failure = context.failure(ofKey: key.bytes) { return .failure(failure) }
         let slot = Slot(of: key)
         let owners = topology.owners(of: slot.partition)
         return .explanation(

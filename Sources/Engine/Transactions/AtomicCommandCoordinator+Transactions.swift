@@ -10,6 +10,8 @@ struct RunningTransaction {
     enum Stage {
         /// The keys are being read, and nothing has been written yet.
         case reading
+        /// The new chunks of large collections are being written.
+        case storingChunks
         /// The commit record is being written.
         case committing
         /// The keys are being written, after the commit record if one is needed.
@@ -33,6 +35,9 @@ struct RunningTransaction {
     var commit: CommitRecord.ID?
     /// The records that the transaction writes.
     var records: [Record] = []
+    var chunks = TransactionChunkState()
+    /// The version of the collection of which an earlier attempt found a chunk missing.
+    var versionWithMissingChunks: Version?
     /// The failure of a read or write in the current attempt, if any.
     var failure: Failure?
     var reply = CommandReply.null
@@ -57,6 +62,9 @@ struct RunningTransaction {
         case .value(let record): (value, version) = (StoredValue(record), record.version)
         case .tombstone(let last), .evicted(let last), .expired(let last): version = last
         case .absent, .failed: break
+        }
+        if value == nil, InternalKey.contains(key.bytes) {
+            chunks.unavailable[key] = if case .evicted = outcome { true } else { false }
         }
         values[key] = .some(value)
         versions[key] = version.watched(hasValue: value != nil)
@@ -100,23 +108,26 @@ extension AtomicCommandCoordinator {
         _ keys: [Key], for id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var run = transactions[id] else { return }
-        let missing = Set(keys).filter { run.values[$0] == nil }.sorted()
+        var missing = Set(keys).filter { run.values[$0] == nil }.sorted()
         guard run.values.count + missing.count <= Self.maxKeys else {
             let text =
                 "transaction accesses \(run.values.count + missing.count) keys, the limit"
                 + " is \(Self.maxKeys); nothing was written"
             return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
         }
-        guard !missing.isEmpty else { return evaluate(id, &context, &replica) }
+        missing = run.loadLocalChunks(among: missing, &context, &replica)
         run.outstanding = missing.count
         if !run.isProbing {
-            for key in missing { run.ballots[key] = context.clock.nextBallot(at: context.now.wall) }
+            for key in missing where !InternalKey.contains(key.bytes) {
+                run.ballots[key] = context.clock.nextBallot(at: context.now.wall)
+            }
             if run.commit == nil, let first = missing.first, let ballot = run.ballots[first] {
                 run.commit = CommitRecord.ID(
                     partition: Partition(of: first), index: commitIDs.allocate(), ballot: ballot)
             }
         }
         transactions[id] = run
+        guard !missing.isEmpty else { return evaluate(id, &context, &replica) }
         for key in missing {
             context.read(
                 key, under: run.ballots[key], for: .transaction(id, run.commit),
@@ -146,8 +157,15 @@ extension AtomicCommandCoordinator {
         guard run.transaction.watched.allSatisfy({ run.versions[$0.key] == $0.value }) else {
             return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
         }
+        let values: [Key: StoredValue?]
+        do throws(Failure) {
+            values = try run.completeValues()
+        } catch {
+            transactions[id] = run
+            return conclude(id, error, &context, &replica)
+        }
         var transactionContext = TransactionContext(
-            run.values, keysByPattern: run.transaction.keysByPattern,
+            values, keysByPattern: run.transaction.keysByPattern,
             database: run.transaction.database,
             isReadOnly: run.transaction.isReadOnly,
             AtomicCommand.Context(
@@ -184,13 +202,14 @@ extension AtomicCommandCoordinator {
         }
         guard !run.isProbing else {
             run.isProbing = false
-            (run.values, run.versions) = ([:], [:])
+            (run.values, run.versions, run.chunks) = ([:], [:], TransactionChunkState())
             transactions[id] = run
             return read(run.transaction.keys, for: id, &context, &replica)
         }
         run.records = changed.sorted { $0.key < $1.key }.flatMap { key, value in
             run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
+        run.findDroppedChunks()
         transactions[id] = run
         if run.records.count > 1, context.isSoleOwner {
             guard context.configuration.plantedBug != .unbatchedTransactions else {
@@ -200,6 +219,13 @@ extension AtomicCommandCoordinator {
             if failure == nil { transactions[id]?.stage = .writing }
             return conclude(id, failure, &context, &replica)
         }
+        if !writeChunks(of: id, &context) { commit(id, &context, &replica) }
+    }
+
+    private mutating func commit(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let run = transactions[id] else { return }
         // A transaction that writes one key is atomic without a commit record.
         guard run.records.count > 1, let commit = run.commit,
             context.configuration.plantedBug != .partialTransactions
@@ -217,7 +243,7 @@ extension AtomicCommandCoordinator {
             let text =
                 "transaction writes \(value.count) bytes, the limit is"
                 + " \(CommitRecord.maxSize); nothing was written"
-            return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
+            return conclude(id, Failure(.tooLarge, text), &context, &replica)
         }
         transactions[id]?.stage = .committing
         transactions[id]?.outstanding = 1
@@ -249,6 +275,7 @@ extension AtomicCommandCoordinator {
         run.outstanding -= 1
         switch outcome {
         case .written: break
+        case _ where run.stage == .storingChunks: run.failure = outcome.chunkFailure(context)
         // Once the transaction has committed, only FLUSHALL can supersede its writes, so this
         // conflict is not a failure.
         case .conflict where run.stage == .writing && run.records.count > 1: break
@@ -262,6 +289,7 @@ extension AtomicCommandCoordinator {
         transactions[id] = run
         guard run.outstanding == 0 else { return }
         guard let failure = run.failure else {
+            guard run.stage != .storingChunks else { return commit(id, &context, &replica) }
             guard run.stage == .writing else { return writeRecords(of: id, &context) }
             if run.records.count > 1, let commit = run.commit {
                 deleteCommitRecord(commit, &context)
@@ -284,6 +312,7 @@ extension AtomicCommandCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
+        deleteObsoleteChunks(of: id, isCommitted: failure == nil, &context)
         if let failure {
             return failure.code == .conflict
                 ? retryAfterConflict(id, &context, &replica)
@@ -416,6 +445,7 @@ extension AtomicCommandCoordinator {
         transactions[id]?.failure = nil
         transactions[id]?.values = [:]
         transactions[id]?.versions = [:]
+        transactions[id]?.chunks = TransactionChunkState()
         transactions[id]?.pauseState = .paused
         context.schedule(.transactionRetry(id), after: duration)
     }

@@ -12,9 +12,9 @@ extension Transaction {
             case .command(let command): Self.keys(of: command)
             case .script(_, let keys, _): keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
             }
-        // Keys of invalid length are skipped here and rejected when accessed, because a script may
+        // Invalid keys are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.
-        return named.filter { (1...Key.maxLength).contains($0.bytes.count) } + watched.keys
+        return named.filter { Key.isValid($0.bytes) } + watched.keys
     }
 
     private static func keys(of command: [[UInt8]]) -> [Key] {

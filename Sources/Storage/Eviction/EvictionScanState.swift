@@ -30,6 +30,8 @@ struct EvictionScanState {
     var position = 0
     /// The eviction work still owed for recent writes, in segment bytes to scan.
     var debt = 0
+    /// The segment bytes scanned since memory use rose above the hard threshold.
+    var urgentBytes = 0
     var counts = EvictionCounts()
     var history: EvictionHistory
     /// Whether this node makes the eviction decisions for a partition, indexed by partition number.

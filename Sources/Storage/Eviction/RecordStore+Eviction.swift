@@ -26,7 +26,7 @@ extension RecordStore {
     /// Performs eviction work in proportion to the size of an incoming record.
     mutating func evictInProportion(to size: Int) {
         guard isAbove(evictionThresholds.soft, with: size) else {
-            evictor.debt = 0
+            (evictor.debt, evictor.urgentBytes) = (0, 0)
             return
         }
         let isUrgent = isAbove(evictionThresholds.hard, with: size)
@@ -51,7 +51,9 @@ extension RecordStore {
             guard evictionVictim != 0 || chooseVictim() else { break }
             let isUrgent = isAbove(evictionThresholds.hard, with: size)
             guard configuration.spills else {
-                scanned += evictGroup(force: isUrgent)
+                let groupBytes = evictGroup(force: isUrgent)
+                evictor.urgentBytes = isUrgent ? evictor.urgentBytes + groupBytes : 0
+                scanned += groupBytes
                 continue
             }
             guard let groupBytes = spillGroup(force: isUrgent) else { break }
@@ -96,20 +98,32 @@ extension RecordStore {
     private mutating func evictIfEligible(_ from: RecordAddress, _ hash: KeyHash, _ force: Bool) {
         guard let slot = index.slot(at: from, hash) else { return }
         let record = segments.bases.record(from)
+        if record.contentType.isChunk, !record.isTombstone {
+            // A root that is rewritten all the time is never scanned. If a whole pass has not made
+            // room, such a collection is what fills the memory.
+            guard force, evictor.urgentBytes > liveBytes,
+                let chunk = InternalKey.parseChunk(Array(record.key))
+            else { return }
+            return evictCollection(chunk.collection)
+        }
         let isExpired = record.hasExpiry && record.expiryMilliseconds <= compactor.now.milliseconds
         let wasRead = slot.pointee & KeyIndex.accessedBit != 0
         slot.pointee &= ~KeyIndex.accessedBit
         // The tombstone of a delete is never evicted: it must stay until all owners have it.
-        guard isExpired || !wasRead && !record.isTombstone && !record.contentType.isChunk,
+        // Neither is a commit record, without which a transaction could not be completed.
+        guard isExpired || !wasRead && !record.isTombstone && record.contentType != .commit,
             force || evictor.isDecider[hash.tableNumber]
         else { return }
         if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }
         evictor.queueNotice(record.key, record.version)
+        let (version, collection) = (
+            record.version, record.contentType.isChunked ? Key(Array(record.key)) : nil
+        )
         evictRecord(record, from, hash)
+        if let collection { evictChunks(of: collection, upTo: version) }
     }
 
-    private mutating func evictRecord(_ record: RecordView, _ from: RecordAddress, _ hash: KeyHash)
-    {
+    mutating func evictRecord(_ record: RecordView, _ from: RecordAddress, _ hash: KeyHash) {
         evictor.history.insert(EvictionHistory.keyID(of: record.key), hash.partition, record.clock)
         remove(from, hash)
     }
@@ -147,8 +161,13 @@ extension RecordStore {
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let stored, stored.version > version { return false }
         evictor.history.insert(EvictionHistory.keyID(of: key), hash.partition, version.clock)
+        defer { if chunks > 0 { evictChunks(of: Key(Array(key)), upTo: version) } }
         guard let slot, let stored, !stored.isDeleted else { return false }
-        evictor.counts.byPeer += 1
+        if let chunk = InternalKey.contains(key) ? InternalKey.parseChunk(Array(key)) : nil {
+            chunkDirectory.changed.append(chunk.collection)
+        } else {
+            evictor.counts.byPeer += 1
+        }
         remove(RecordAddress(slot: slot.pointee), hash)
         return true
     }

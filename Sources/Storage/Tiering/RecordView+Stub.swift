@@ -6,7 +6,7 @@ import GrepvineDistCore
 extension RecordView {
     /// Whether this is the in-memory stub of a record that was spilled to disk.
     @inline(__always)
-    var isStub: Bool { flags & RecordLayout.isStub != 0 }
+    package var isStub: Bool { flags & RecordLayout.isStub != 0 }
 
     /// The full record that this stub points at.
     var coldRecord: RecordView {

@@ -75,7 +75,7 @@ enum ScriptingCommands {
         transaction.isReadOnly = isReadOnly
         var requestKind = PendingCommand.RequestKind.transaction(transaction)
         if keys == 1, client.state.database == 0, !isReadOnly,
-            (1...Key.maxLength).contains(keysAndArguments[0].count)
+            Key.isValid(keysAndArguments[0])
         {
             let atomicCommand = AtomicCommand(
                 [Array("eval".utf8), text] + keysAndArguments.dropFirst())

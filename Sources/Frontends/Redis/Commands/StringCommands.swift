@@ -94,7 +94,7 @@ enum StringCommands {
         -> String?
     {
         for position in stride(from: 1, to: arguments.count, by: 2) {
-            if let failure = node.context.sizeFailure(ofKey: arguments[position].count)
+            if let failure = node.context.failure(ofKey: arguments[position])
                 ?? node.context.sizeFailure(ofValue: arguments[position + 1].count)
             {
                 return ErrorReply.text(for: failure)

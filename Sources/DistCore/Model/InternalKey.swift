@@ -1,0 +1,68 @@
+/// The key space of records that nodes create for themselves: chunks and commit records (design
+/// decision 0062). Clients cannot name these keys.
+///
+/// An internal key consists of the byte 0xFF, `grepvine`, a hash tag that selects the partition,
+/// and a suffix. A chunk's suffix is `c`, its name, `/` and the key of its collection.
+package enum InternalKey {
+    private static let prefix = [0xff] + Array("grepvine".utf8)
+    private static let chunkMarker = UInt8(ascii: "c")
+    private static let separator = UInt8(ascii: "/")
+
+    /// The most bytes that a chunk's key has in addition to its name and its collection's key.
+    package static let maxChunkOverhead = 18
+
+    /// Whether `key` is internal. No valid UTF-8 begins like an internal key.
+    @inline(__always)
+    package static func contains(_ key: some Collection<UInt8>) -> Bool {
+        key.first == 0xff && key.starts(with: prefix)
+    }
+
+    static func key(in partition: Partition, suffix: [UInt8]) -> Key {
+        Key(prefix + "{\(hashTags[Int(partition.number)])}".utf8 + suffix)
+    }
+
+    /// Returns the key of a chunk, which is in the same partition as its collection.
+    package static func chunk(_ name: [UInt8], of collection: Key) -> Key {
+        let suffix = [chunkMarker] + name + [separator] + collection.bytes
+        return key(in: Partition(of: collection), suffix: suffix)
+    }
+
+    /// Splits the key of a chunk into its parts. Returns nil for any other key.
+    package static func parseChunk(_ key: [UInt8]) -> (collection: Key, name: [UInt8])? {
+        guard contains(key), let tagEnd = key.firstIndex(of: UInt8(ascii: "}")),
+            let nameEnd = key[tagEnd...].firstIndex(of: separator), key[tagEnd + 1] == chunkMarker
+        else { return nil }
+        return (Key(Array(key[(nameEnd + 1)...])), Array(key[(tagEnd + 2)..<nameEnd]))
+    }
+
+    /// For each partition, the smallest number n for which the hash tag `{n}` puts a key there.
+    private static let hashTags: [Int] = {
+        var hashTags = Array(repeating: -1, count: Partition.count)
+        var (missing, number) = (Partition.count, 0)
+        while missing > 0 {
+            let partition = Int(Partition(of: Key("\(number)")).number)
+            if hashTags[partition] < 0 {
+                hashTags[partition] = number
+                missing -= 1
+            }
+            number += 1
+        }
+        return hashTags
+    }()
+}
+
+extension Key {
+    /// Whether a client may use these bytes as a key.
+    @inline(__always)
+    package static func isValid(_ key: some Collection<UInt8>) -> Bool {
+        !key.isEmpty && key.count <= maxLength && !InternalKey.contains(key)
+    }
+
+    /// Explains why a client may not use these bytes as a key; nil if it may.
+    package static func validationError(_ key: some Collection<UInt8>) -> String? {
+        guard !isValid(key) else { return nil }
+        return InternalKey.contains(key)
+            ? #"keys that begin with "\xffgrepvine" are reserved"#
+            : "key is \(key.count) bytes, the length must be 1 to \(maxLength) bytes"
+    }
+}

@@ -1,0 +1,90 @@
+package import GrepvineDistCore
+
+/// The stored chunks of each large collection (design decision 0062).
+struct ChunkDirectory {
+    /// The names of the stored chunks, by the key of their collection.
+    private(set) var names: [Key: Set<[UInt8]>] = [:]
+    /// The collections whose root (the record that lists the chunks) and stored chunks may have
+    /// ceased to match since the last `takeChangedCollections`.
+    var changed: [Key] = []
+    /// The keys of chunks that were loaded from a data directory written before chunks had internal
+    /// keys.
+    var legacy: [Key] = []
+
+    mutating func insert(_ key: [UInt8]) {
+        guard let (collection, name) = InternalKey.parseChunk(key) else {
+            return legacy.append(Key(key))
+        }
+        names[collection, default: []].insert(name)
+    }
+
+    mutating func remove(_ key: [UInt8]) {
+        guard let (collection, name) = InternalKey.parseChunk(key) else { return }
+        names[collection]?.remove(name)
+        if names[collection]?.isEmpty == true { names[collection] = nil }
+    }
+}
+
+extension RecordStore {
+    /// The number of stored chunks: sections of large collections, each under an `InternalKey`.
+    package var chunks: Int { totals.chunks }
+
+    /// The keys of the collections of which any chunk is stored, in no particular order.
+    package var collectionsWithChunks: [Key] { Array(chunkDirectory.names.keys) }
+
+    /// The names of a collection's stored chunks, including any that its root does not list.
+    package func chunkNames(of collection: Key) -> Set<[UInt8]> {
+        chunkDirectory.names[collection] ?? []
+    }
+
+    package var hasChangedCollections: Bool { !chunkDirectory.changed.isEmpty }
+
+    /// Returns the collections that need checking since the last call, because their root was
+    /// deleted, has expired or was overwritten by a plain value, or because eviction may have taken
+    /// a chunk that their root lists.
+    package mutating func takeChangedCollections() -> [Key] {
+        defer { chunkDirectory.changed = [] }
+        return chunkDirectory.changed
+    }
+
+    /// Like `find(_:_:)`, for callers that have no hash.
+    package func find(_ key: Key) -> RecordView? {
+        key.bytes.withUnsafeBytes { find($0, hash(of: $0, partition: Partition(of: key))) }
+    }
+
+    /// Notes that the root of a chunked collection has been stored.
+    mutating func didStoreRoot(_ key: UnsafeRawBufferPointer, replacing stored: RecordView?) {
+        if let stored, !stored.isTombstone, stored.contentType.isChunked {
+            // Undo `removeFromCounters`: the writer of the new root deletes the chunks it drops.
+            chunkDirectory.changed.removeLast()
+        } else if hasEvicted {
+            chunkDirectory.changed.append(Key(Array(key)))
+        }
+    }
+
+    /// Moves the chunks of an older data directory from their keys `collection#name` to internal
+    /// keys. Every owner does the same, so their digests stay equal. A chunk for which there is no
+    /// space is left for the next call.
+    package mutating func migrateLegacyChunks() {
+        guard !chunkDirectory.legacy.isEmpty else { return }
+        let keys = chunkDirectory.legacy
+        chunkDirectory.legacy = []
+        for key in keys where !migrateLegacyChunk(key) { chunkDirectory.legacy.append(key) }
+    }
+
+    private mutating func migrateLegacyChunk(_ key: Key) -> Bool {
+        key.bytes.withUnsafeBytes { old in
+            let oldHash = hash(of: old, partition: Partition(of: key))
+            guard let split = old.lastIndex(of: UInt8(ascii: "#")),
+                var record = load(old, oldHash)?.record, record.contentType.isChunk,
+                record.kind == .value
+            else { return true }
+            record.key = InternalKey.chunk(
+                Array(old[(split + 1)...]), of: Key(Array(old[..<split])))
+            guard record.key.bytes.count <= Key.maxLength else { return true }
+            if case .overloaded = merge(batch: [record]) { return false }
+            _ = remove(old, oldHash, ifVersion: record.version)
+            return true
+        }
+    }
+}
