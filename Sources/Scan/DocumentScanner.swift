@@ -3,9 +3,9 @@ import GrepvineSearch
 import GrepvineStorage
 
 /// Scans segments for documents that match a query. Also counts their matching lines when the query
-/// asks only for counts.
+/// asks only for counts. Collections are not matched during the scan, which only rules them out.
 struct DocumentScanner {
-    /// A document that matches the query.
+    /// A string that matches the query, or a collection that may.
     struct MatchedDocument {
         /// The document's record. It points into a segment of the search task's snapshot, which
         /// stays alive as long as the task.
@@ -22,9 +22,12 @@ struct DocumentScanner {
     /// when each document must be searched separately.
     private let prefilter: RegionPrefilter?
     private(set) var found: [MatchedDocument] = []
+    private var collections = CollectionCandidates()
+    private var locator: RecordLocator
     private(set) var work = SearchStats()
     /// The serial number of a segment that is corrupt on disk. When set, `found` is incomplete.
-    private(set) var corruptSegment: UInt64?
+    var corruptSegment: UInt64? { corruptScannedSegment ?? locator.corruptSegment }
+    private var corruptScannedSegment: UInt64?
     /// Whether the scan used up its byte budget before it finished.
     private(set) var isBudgetExhausted = false
     private let maxBytes: UInt64
@@ -38,6 +41,7 @@ struct DocumentScanner {
         matcher = try LineMatcher(task.query)
         plan = try TrigramPlan(task.query)
         prefilter = task.query.requiresMatchingLine ? matcher.regionPrefilter : nil
+        locator = RecordLocator(task.snapshot)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         maxLines = task.query.output == .lineCounts ? task.query.limitPerDocument ?? .max : 1
     }
@@ -57,6 +61,7 @@ struct DocumentScanner {
             guard !shouldStop(), hasBudgetLeft(), scan(region, of: segment, shouldStop) else {
                 // The last document's line count may be incomplete, so drop that document.
                 if isBudgetExhausted, maxLines > 1, !found.isEmpty { found.removeLast() }
+                collections.removeChunked()
                 return false
             }
         }
@@ -66,8 +71,42 @@ struct DocumentScanner {
     private mutating func scan(
         _ region: CandidateRegions.Region, of segment: SegmentSnapshot, _ shouldStop: () -> Bool
     ) -> Bool {
-        if let prefilter { return scanRegion(region, of: segment, prefilter, shouldStop) }
-        return scanRecords(region, of: segment, shouldStop)
+        guard let prefilter else { return scanRecords(region, of: segment, shouldStop) }
+        guard scanRegion(region, of: segment, prefilter, shouldStop) else { return false }
+        if task.hasCollections, !prefilter.findsEscapedElements {
+            addCollections(in: region, of: segment)
+        }
+        return true
+    }
+
+    /// Makes every collection and chunk in a region a candidate.
+    private mutating func addCollections(
+        in region: CandidateRegions.Region, of segment: SegmentSnapshot
+    ) {
+        var offset = region.record
+        while offset < region.range.upperBound {
+            let record = segment.record(at: offset)
+            if record.isCorruptSentinel { corruptScannedSegment = segment.serial }
+            if record.holdsElements { addCandidate(record, at: offset, of: segment) }
+            offset += record.size
+        }
+    }
+
+    /// Notes a small collection, a root or a chunk that may match.
+    private mutating func addCandidate(
+        _ record: RecordView, at offset: Int, of segment: SegmentSnapshot
+    ) {
+        guard !segment.isDead(at: offset), !record.isTombstone else { return }
+        if record.contentType != .chunk {
+            guard task.isInScope(record, selector), verifyIntegrity(record, of: segment)
+            else { return }
+            collections.add(collection: record)
+        } else if task.query.requiresMatchingLine, task.partitions.contains(record.partition),
+            verifyIntegrity(record, of: segment)
+        {
+            // Any other query scans every record, and so finds the root itself.
+            collections.add(chunk: record)
+        }
     }
 
     /// Runs the prefilter once over all bytes of a region, including record headers and keys.
@@ -116,11 +155,18 @@ struct DocumentScanner {
         let start = offset + record.valueStart
         if candidate < start { return start }
         let next = offset + record.size
+        if candidate >= start + record.valueLength, !record.isCorruptSentinel { return next }
+        if record.holdsElements {
+            if prefilter?.findsEscapedElements == true {
+                addCandidate(record, at: offset, of: segment)
+            }
+            return next
+        }
         // A document that already matched has passed the filters and may have more matching lines.
         guard canCountMoreLines(record),
             isLastFound(record) || !segment.isDead(at: offset) && task.isInScope(record, selector)
         else {
-            if record.isCorruptSentinel { corruptSegment = segment.serial }
+            if record.isCorruptSentinel { corruptScannedSegment = segment.serial }
             return next
         }
         guard isLastFound(record) || verifyIntegrity(record, of: segment) else { return next }
@@ -140,8 +186,10 @@ struct DocumentScanner {
         var counted = region.range.lowerBound
         while offset < end {
             let record = segment.record(at: offset)
-            if record.isCorruptSentinel { corruptSegment = segment.serial }
-            if canCountMoreLines(record), !segment.isDead(at: offset),
+            if record.isCorruptSentinel { corruptScannedSegment = segment.serial }
+            if record.holdsElements {
+                addCandidate(record, at: offset, of: segment)
+            } else if canCountMoreLines(record), !segment.isDead(at: offset),
                 task.isInScope(record, selector),
                 verifyIntegrity(record, of: segment)
             {
@@ -163,7 +211,7 @@ struct DocumentScanner {
     private mutating func verifyIntegrity(_ record: RecordView, of segment: SegmentSnapshot) -> Bool
     {
         if segment.isIntact(record) { return true }
-        corruptSegment = segment.serial
+        corruptScannedSegment = segment.serial
         return false
     }
 
@@ -205,21 +253,52 @@ struct DocumentScanner {
     /// Adds the index lookup statistics of a segment to `work`.
     mutating func addWork(_ regions: CandidateRegions) { work += regions.work }
 
-    /// Returns whether one document matches, without adding it to `found`.
-    mutating func matches(_ record: RecordView) -> Bool {
-        work.documents += 1
+    /// Returns whether one document may match, without adding it to `found`.
+    mutating func mayMatch(_ record: RecordView) -> Bool {
         work.scannedBytes += UInt64(record.size)
+        if record.holdsElements { return true }
+        work.documents += 1
         return matcher.hasMatch(in: record.value.bytes)
+    }
+
+    /// Searches a collection for `task`, which may be a later task that shares this scan.
+    ///
+    /// - Parameter wasScanned: Whether a scan has covered all chunks and ruled some of them out.
+    mutating func searchCollection(
+        _ record: RecordView, for task: SearchTask, wasScanned: Bool
+    ) -> DocumentHit? {
+        work.documents += 1
+        if task.query.selectsEveryDocument {
+            let key = Key(Array(record.key))
+            return DocumentHit(key: key, version: record.version, matchingLines: 1)
+        }
+        guard let reader = CollectionReader(record, &locator) else { return nil }
+        var search = CollectionSearch(reader, task)
+        let candidates = wasScanned && task.query.requiresMatchingLine ? collections.chunks : nil
+        let hit = search.run(&matcher, &locator, candidates: candidates)
+        if !wasScanned { work.scannedBytes += UInt64(search.reader.chunkBytes) }
+        return hit
+    }
+
+    /// Makes the chunked collections whose roots are in unindexed bytes the only chunked
+    /// candidates. Key-order iteration visits all other roots, whichever segments hold the chunks.
+    mutating func keepUnindexedRoots() {
+        guard task.hasCollections, task.query.requiresMatchingLine else { return }
+        collections.removeChunked()
+        collections.add(roots: locator.unindexedRoots())
     }
 
     /// Clears `found` and restricts the rest of the scan to keys after `key`.
     mutating func restart(after key: Key?) {
-        found = []
+        (found, collections) = ([], CollectionCandidates())
         if let key { task.after = key }
     }
 
-    /// Sorts `found` by key. Sorting can take long, so `pause` is called every 1,024 comparisons.
-    mutating func sort(pause: () -> Void) {
+    /// Adds the candidate collections to `found` and sorts it by key. Sorting can take long, so
+    /// `pause` is called every 1,024 comparisons.
+    mutating func finishScan(pause: () -> Void) {
+        let candidates = collections.take(task, selector, &locator)
+        found += candidates.map { MatchedDocument(record: $0, lineCount: 1) }
         var comparisons = 0
         found.sort {
             comparisons += 1

@@ -29,7 +29,7 @@ struct KeyOrderIterator {
     /// overwritten or deleted.
     let documentCount: Int
 
-    /// A document, and whether it is already known to match.
+    /// A document, and whether the scan of the unindexed bytes found it.
     struct Item {
         let record: RecordView
         let isKnownMatch: Bool
@@ -110,24 +110,11 @@ struct KeyOrderIterator {
         in segment: SegmentSnapshot, _ index: TrigramIndexView, from first: [UInt8],
         _ prefix: [UInt8]
     ) -> Range<Int> {
-        func partition(_ isBefore: (UnsafeRawBufferPointer) -> Bool) -> Int {
-            var (low, high) = (0, index.documentCount)
-            while low < high {
-                let middle = (low + high) / 2
-                guard let offset = index.document(middle) else { return 0 }
-                if isBefore(segment.record(at: offset).key) {
-                    low = middle + 1
-                } else {
-                    high = middle
-                }
-            }
-            return low
+        let start = index.partitionPoint(in: segment) { $0.lexicographicallyPrecedes(first) }
+        guard !prefix.isEmpty else { return start..<index.documentCount }
+        let end = index.partitionPoint(in: segment) {
+            $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix)
         }
-        let start = partition { $0.lexicographicallyPrecedes(first) }
-        let end =
-            prefix.isEmpty
-            ? index.documentCount
-            : partition { $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix) }
         return start..<max(start, end)
     }
 }

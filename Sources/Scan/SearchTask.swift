@@ -18,6 +18,8 @@ package struct SearchTask: Sendable {
     package let timeout: Duration
     /// The maximum number of bytes to scan (rule G3), or nil for no limit.
     package var maxBytes: Int?
+    /// Whether the snapshot may contain collections. If not, the search does not look for them.
+    package var hasCollections = true
 
     package init(
         id: UInt64, query: GrepQuery, partitions: PartitionSet, after: Key? = nil,

@@ -77,15 +77,17 @@ package struct SnapshotSearch {
             if !isComplete, isInterrupted { return finalReport(.timedOut) }
             nextSegment = isComplete ? nextSegment + 1 : regions.count
             if nextSegment == regions.count {
-                scanner.sort { _ = shouldStop() }
+                scanner.finishScan { _ = shouldStop() }
             } else if shouldYield() {
                 return SearchResultBatch(id: task.id, state: .inProgress)
             }
         }
-        return nextBatchOfFound(shouldStop: shouldStop)
+        return nextBatchOfFound(shouldStop: shouldStop, shouldYield: shouldYield)
     }
 
-    private mutating func nextBatchOfFound(shouldStop: () -> Bool) -> SearchResultBatch {
+    private mutating func nextBatchOfFound(
+        shouldStop: () -> Bool, shouldYield: () -> Bool
+    ) -> SearchResultBatch {
         var batch = Batch(maxHits: task.maxBatchDocuments)
         while nextDocument < scanner.found.count, !limitReached, !batch.isFull {
             if shouldStop() { return finalReport(.timedOut, batch.hits) }
@@ -94,6 +96,7 @@ package struct SnapshotSearch {
             let hit = makeHit(candidate)
             if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             if let hit { add(hit, to: &batch) }
+            if candidate.record.holdsElements, shouldYield() { break }
         }
         if nextDocument >= scanner.found.count || limitReached {
             return finalReport(finalState, batch.hits)
@@ -154,6 +157,9 @@ package struct SnapshotSearch {
     private mutating func makeHit(_ candidate: DocumentScanner.MatchedDocument) -> DocumentHit? {
         let record = candidate.record
         guard !hasExpired(record) else { return nil }
+        if record.holdsElements {
+            return scanner.searchCollection(record, for: task, wasScanned: true)
+        }
         let (key, version) = (Key(Array(record.key)), record.version)
         if task.query.requiresMatchingLine, scanner.matcher.needsOnlyLineCount(record.value) {
             return DocumentHit(key: key, version: version, matchingLines: candidate.lineCount)
@@ -195,11 +201,12 @@ extension SnapshotSearch {
             guard scanner.scan(regions[number].unindexed, of: segment, shouldStop: shouldStop)
             else {
                 nextSegment = regions.count
-                scanner.sort { _ = shouldStop() }
+                scanner.finishScan { _ = shouldStop() }
                 return false
             }
         }
-        scanner.sort { _ = shouldStop() }
+        scanner.keepUnindexedRoots()
+        scanner.finishScan { _ = shouldStop() }
         iterator.start(with: scanner.found)
         self.iterator = iterator
         return true
@@ -225,12 +232,10 @@ extension SnapshotSearch {
             guard item.isKnownMatch || scanner.hasBudgetLeft() else {
                 return finalReport(.byteLimitReached, batch.hits)
             }
-            let isMatch = item.isKnownMatch || scanner.matches(item.record)
+            let isMatch = item.isKnownMatch || scanner.mayMatch(item.record)
             if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             guard isMatch, !hasExpired(item.record) else { continue }
-            let hit = scanner.matcher.search(
-                item.record.value.bytes, key: Key(Array(item.record.key)),
-                version: item.record.version, after: task.position)
+            let hit = search(item.record)
             if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             if let hit { add(hit, to: &batch) }
         }
@@ -242,6 +247,15 @@ extension SnapshotSearch {
         scanner.restart(after: iterator.lastKey)
         return batch.hits.isEmpty
             ? nil : SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
+    }
+
+    private mutating func search(_ record: RecordView) -> DocumentHit? {
+        if record.holdsElements {
+            return scanner.searchCollection(record, for: task, wasScanned: false)
+        }
+        return scanner.matcher.search(
+            record.value.bytes, key: Key(Array(record.key)), version: record.version,
+            after: task.position)
     }
 }
 

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 package import GrepvineSearch
 package import GrepvineStorage
@@ -36,6 +37,11 @@ package struct TrigramIndexTask: Sendable {
             let value = offset + record.valueStart
             if record.isTombstone || segment.isDead(at: offset) {
                 builder.skip(record: offset)
+            } else if record.contentType == .chunkByName {
+                builder.add(record: offset, key: key..<value, text: [])
+            } else if record.holdsElements {
+                let text = DecodedElements.textToIndex(of: Array(record.value), record.contentType)
+                builder.add(record: offset, key: key..<value, text: text)
             } else {
                 builder.add(
                     record: offset, key: key..<value, value: value..<value + record.valueLength)

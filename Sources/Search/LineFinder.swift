@@ -39,7 +39,10 @@ struct LineFinder: Sendable {
     private let maxMatchLength: Int?
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
-    private let hasNoAssertions: Bool
+    let hasNoAssertions: Bool
+    /// Whether the bytes that the literal search or the prefilter looks for can include a tab or a
+    /// backslash, which collections store in escaped form.
+    let seeksEscapedBytes: Bool
     private let automaton: GlushkovNFA
     /// The lazy DFA, or nil if the search strategy never needs it.
     private var dfa: LazyDFA?
@@ -74,20 +77,28 @@ struct LineFinder: Sendable {
     /// Whether `shouldStop` returned true. Results since then are incomplete.
     var isStopped: Bool { poller.isStopped }
 
+    mutating func pollStop() -> Bool {
+        !poller.shouldContinue(after: CancellationPoller.pollInterval)
+    }
+
     init(_ query: GrepQuery) throws(PatternError) {
         let syntax = try PatternParser.syntax(of: query)
         endsLinesWithCRLF = query.options.endsLinesWithCRLF
         maxMatchLength = syntax.maxMatchLength
         hasNoAssertions = !syntax.hasAssertions
         automaton = try GlushkovNFA(syntax)
+        var byteSets: [ByteSet] = []
         if automaton.matchesEveryLine {
             strategy = .everyLine
         } else if let literal = syntax.exactLiteral {
             strategy = .literal(literal, LiteralScanner([literal]))
+            byteSets = literal.byteSets
         } else {
-            strategy = Self.prefilter(for: syntax).map(Strategy.prefiltered) ?? .automaton
+            strategy =
+                Self.prefilter(for: syntax, &byteSets).map(Strategy.prefiltered) ?? .automaton
             dfa = try LazyDFA(automaton)
         }
+        seeksEscapedBytes = byteSets.contains { $0.contains(9) || $0.contains(UInt8(ascii: "\\")) }
     }
 
     /// The minimum rarity score (see `ByteFrequency`) of a prefilter literal. A more common literal
@@ -98,7 +109,8 @@ struct LineFinder: Sendable {
     /// only if its matches are this many times rarer.
     private static let byteSequenceCost = 4.0
 
-    private static func prefilter(for syntax: RegexAST) -> Prefilter? {
+    /// Chooses the pattern's prefilter, and sets `byteSets` to the bytes that it looks for.
+    private static func prefilter(for syntax: RegexAST, _ byteSets: inout [ByteSet]) -> Prefilter? {
         let byteSequence = RequiredByteSequence(syntax).best
         if let literals = RequiredLiterals(syntax).required,
             literals.count <= LiteralScanner.maxLiterals,
@@ -106,8 +118,10 @@ struct LineFinder: Sendable {
             literals.reduce(0, { $0 + ByteSequenceScanner.frequency(of: $1.byteSets) })
                 < byteSequenceCost * ByteSequenceScanner.frequency(of: byteSequence)
         {
+            byteSets = literals.flatMap(\.byteSets)
             return .literals(LiteralScanner(literals))
         }
+        byteSets = byteSequence
         return ByteSequenceScanner(byteSequence).map(Prefilter.byteSequence)
     }
 

@@ -3,13 +3,16 @@ package import GrepvineDistCore
 /// Support for searching many documents in one pass. If the pattern has a prefilter, it runs over a
 /// contiguous memory region, including the bytes between documents. The caller ignores candidates
 /// outside documents.
+///
+/// The results are exact for a document without a NUL byte. Where a NUL byte can end a line, they
+/// may include a document that `search` then rejects, but never omit one.
 extension LineMatcher {
     /// The pattern's prefilter, or nil if it has none and each document must be searched
     /// separately.
     package var regionPrefilter: RegionPrefilter? {
         switch finder.strategy {
-        case .literal(_, let scanner): RegionPrefilter(prefilter: .literals(scanner))
-        case .prefiltered(let prefilter): RegionPrefilter(prefilter: prefilter)
+        case .literal(_, let scanner): RegionPrefilter(.literals(scanner), finder)
+        case .prefiltered(let prefilter): RegionPrefilter(prefilter, finder)
         case .everyLine, .automaton: nil
         }
     }
@@ -22,20 +25,31 @@ extension LineMatcher {
         if case .literal = finder.strategy {
             return (true, unsafe lines.lineFeed(from: offset, to: lines.count) + 1)
         }
-        return unsafe finder.verify(around: offset, in: lines, from: 0)
+        let (isMatch, next) = unsafe finder.verify(around: offset, in: lines, from: 0)
+        guard !isMatch, mayMatchAtNUL else { return (isMatch, next) }
+        let line = unsafe lines.lineStart(of: offset, from: 0)..<min(next, lines.count)
+        return (unsafe hasNUL(UnsafeRawBufferPointer(rebasing: lines[line])), next)
     }
 
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
     /// `limit`.
     package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
         var hits = HitLineIterator(isInverted: false)
-        return unsafe hits.count(in: lines, upTo: limit, &finder)
+        let count = unsafe hits.count(in: lines, upTo: limit, &finder)
+        return unsafe count == 0 && mayMatchAtNUL && hasNUL(lines) ? 1 : count
     }
 
     /// Returns whether any line matches in `lines`, which must be complete lines of one document.
     package mutating func hasMatchingLine(in lines: UnsafeRawBufferPointer) -> Bool {
         var hits = HitLineIterator(isInverted: false)
-        return unsafe hits.next(in: lines, &finder) != nil
+        return unsafe hits.next(in: lines, &finder) != nil || mayMatchAtNUL && hasNUL(lines)
+    }
+
+    /// Whether a NUL byte can satisfy an assertion such as `^`, because it ends a line.
+    private var mayMatchAtNUL: Bool { query.endsLinesAtNUL && !finder.hasNoAssertions }
+
+    private func hasNUL(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil
     }
 
     /// Returns whether a document's hit needs only its count of matching lines: the query asks for
@@ -44,22 +58,28 @@ extension LineMatcher {
         guard query.output == .lineCounts || query.output == .keys, jsonFilter == nil else {
             return false
         }
-        return unsafe query.binary == .text || BinaryDetectionCutoff.firstNUL(in: document) == nil
+        return unsafe query.binary == .text || !hasNUL(document)
     }
 }
 
 extension GrepQuery {
     /// Whether a document can be a hit only if one of its lines matches on its own, so that lines
     /// can be searched independently of their document.
-    package var requiresMatchingLine: Bool {
-        guard !options.inverted, output != .keysWithoutMatch else { return false }
-        return binary == .text || binary == .skip
-    }
+    package var requiresMatchingLine: Bool { !options.inverted && output != .keysWithoutMatch }
+
+    var endsLinesAtNUL: Bool { binary == .report || binary == .splitAtNUL }
 }
 
 /// Scans a memory region, across document boundaries, for the bytes that every match must contain.
 package struct RegionPrefilter: Sendable {
-    fileprivate let prefilter: LineFinder.Prefilter
+    private let prefilter: LineFinder.Prefilter
+    /// Whether the prefilter finds every match in a collection although its elements are escaped.
+    package let findsEscapedElements: Bool
+
+    fileprivate init(_ prefilter: LineFinder.Prefilter, _ finder: LineFinder) {
+        self.prefilter = prefilter
+        findsEscapedElements = !finder.seeksEscapedBytes
+    }
 
     /// The maximum number of bytes needed to recognise a candidate.
     package var maxLength: Int { prefilter.maxLength }

@@ -58,8 +58,14 @@ package struct LineMatcher: Sendable {
 
     var work: LineFinder.Work { finder.work }
 
-    /// The maximum number of hit lines to find in one document.
-    var maxHits: Int {
+    /// Polls `shouldStop` now, for a caller that does much work between searches of short texts.
+    package mutating func pollStop() -> Bool { finder.pollStop() }
+
+    var maxHits: Int { maxHits(after: position) }
+
+    /// Returns the maximum number of hit lines to find in one document, of which earlier pages
+    /// returned the lines up to `position`.
+    package func maxHits(after position: GrepPosition?) -> Int {
         switch query.output {
         case .keys, .keysWithoutMatch: min(1, query.limitPerDocument ?? 1)
         case .lineCounts, .matchCounts: query.limitPerDocument ?? .max

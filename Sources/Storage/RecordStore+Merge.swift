@@ -152,6 +152,7 @@ extension RecordStore {
         totals.add(isTombstone, expiry, clock, size)
         guard !isTombstone else { return }
         if source.contentType.isChunked { didStoreRoot(source.key, replacing: stored) }
+        if source.contentType.isCollection { collections.add(source.key, source.contentType) }
         if source.contentType.isChunk {
             partitions[number].chunks += 1
             totals.chunks += 1
@@ -183,8 +184,10 @@ extension RecordStore {
         totals.remove(isTombstone, expiry, record.size)
         guard !isTombstone else { return }
         if record.contentType.isChunked { chunkDirectory.changed.append(Key(Array(record.key))) }
+        if record.contentType.isCollection { collections.remove(record.key, record.contentType) }
         if record.contentType.isChunk {
             chunkDirectory.remove(Array(record.key))
+            collections.removeChunk(record.key)
             partitions[partition].chunks -= 1
             totals.chunks -= 1
         } else if record.key.first == Self.databasePrefix {

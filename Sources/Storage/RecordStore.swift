@@ -21,6 +21,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var evictor: EvictionScanState
     var versionHistory = SupersededVersions()
     var chunkDirectory = ChunkDirectory()
+    package internal(set) var collections = CollectionRegistry()
     package var keyspaceEvents = KeyspaceEventBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
     var corruptOnDisk: [Partition] = []
@@ -127,6 +128,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
         chunkDirectory = ChunkDirectory()
+        collections.removeAll()
         compactor.reset()
         evictor = EvictionScanState(configuration)
         expiryScan.reset()

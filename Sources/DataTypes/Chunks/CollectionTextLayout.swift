@@ -7,12 +7,12 @@ package struct CollectionTextLayout {
         case inline([UInt8])
         /// One chunk. Its first `droppedLines` lines are skipped, because they are entries that
         /// were trimmed from a stream.
-        case chunk(name: [UInt8], size: Int, droppedLines: Int)
+        case chunk(name: [UInt8], size: Int, lines: Int, droppedLines: Int)
 
         var size: Int {
             switch self {
             case .inline(let bytes): bytes.count
-            case .chunk(_, let size, _): size
+            case .chunk(_, let size, _, _): size
             }
         }
     }
@@ -29,7 +29,7 @@ package struct CollectionTextLayout {
         let value = StoredValue(root.bytes, root.contentType)
         if let list = ChunkedList(of: value) {
             let chunks = list.chunks.map {
-                Part.chunk(name: $0.name, size: $0.bytes, droppedLines: 0)
+                Part.chunk(name: $0.name, size: $0.bytes, lines: $0.elements, droppedLines: 0)
             }
             parts = [.inline(list.head)] + chunks + [.inline(list.tail)]
         } else if let table = ChunkedTable(of: value) {
@@ -40,6 +40,9 @@ package struct CollectionTextLayout {
             return nil
         }
     }
+
+    /// Creates the layout of a collection that is not chunked, which has a single part.
+    package init(unchunked text: [UInt8]) { parts = [.inline(text)] }
 
     private static func parts(_ stream: StreamValue) -> [Part] {
         var all = [Part.inline(stream.header)]
@@ -57,8 +60,30 @@ package struct CollectionTextLayout {
         _ index: ChunkIndex<Position>, droppedLines: Int = 0
     ) -> [Part] {
         zip(index.names, index.chunks).enumerated().map { offset, chunk in
-            .chunk(name: chunk.0, size: chunk.1.bytes, droppedLines: offset == 0 ? droppedLines : 0)
+            .chunk(
+                name: chunk.0, size: chunk.1.bytes, lines: chunk.1.elements,
+                droppedLines: offset == 0 ? droppedLines : 0)
         }
+    }
+
+    package var indices: Range<Int> { parts.indices }
+
+    /// Returns the number of lines that a part contributes to the text.
+    package func lineCount(ofPart index: Int) -> Int {
+        switch parts[index] {
+        case .inline(let text):
+            let isUnterminated = !text.isEmpty && text.last != CollectionTextCodec.lineFeed
+            return CollectionTextCodec.count(text) + (isUnterminated ? 1 : 0)
+        case .chunk(_, _, let lines, let droppedLines):
+            return min(max(0, lines &- droppedLines), 1 << 40)
+        }
+    }
+
+    /// Returns the number of bytes that a part contributes to the text. Returns nil for a chunk
+    /// with trimmed entries, whose size the root does not record.
+    package func byteCount(ofPart index: Int) -> Int? {
+        if case .chunk(_, _, _, let droppedLines) = parts[index], droppedLines > 0 { return nil }
+        return min(max(0, parts[index].size), 1 << 40)
     }
 
     /// Returns which parts of the collection (chunks or inline bytes) form the page that starts at
@@ -75,7 +100,7 @@ package struct CollectionTextLayout {
     }
 
     package func chunkNames(in range: Range<Int>) -> [[UInt8]] {
-        parts[range].compactMap { if case .chunk(let name, _, _) = $0 { name } else { nil } }
+        parts[range].compactMap { if case .chunk(let name, _, _, _) = $0 { name } else { nil } }
     }
 
     /// Concatenates a range of the collection's parts (chunks or inline bytes) into a page. Returns
@@ -85,7 +110,7 @@ package struct CollectionTextLayout {
         for part in parts[range] {
             switch part {
             case .inline(let text): bytes += text
-            case .chunk(let name, let size, let droppedLines):
+            case .chunk(let name, let size, _, let droppedLines):
                 guard let text = chunk(name), !text.isEmpty, text.count == size else { return nil }
                 bytes += text[CollectionTextCodec.end(ofFirst: droppedLines, in: text)...]
             }

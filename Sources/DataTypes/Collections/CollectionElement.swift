@@ -20,7 +20,7 @@ struct CollectionElement: Hashable, Sendable {
 enum CollectionTextCodec {
     static let tab = UInt8(ascii: "\t")
     static let lineFeed = UInt8(ascii: "\n")
-    private static let backslash = UInt8(ascii: "\\")
+    static let backslash = UInt8(ascii: "\\")
 
     static func encode(_ elements: [CollectionElement]) -> [UInt8] {
         var text: [UInt8] = []
@@ -107,17 +107,22 @@ enum CollectionTextCodec {
             if bytes[index] == backslash {
                 index += 1
                 guard index < bytes.endIndex else { break }
-                switch bytes[index] {
-                case UInt8(ascii: "t"): part.append(tab)
-                case UInt8(ascii: "n"): part.append(lineFeed)
-                default: part.append(bytes[index])
-                }
+                part.append(unescaped(bytes[index]))
             } else {
                 part.append(bytes[index])
             }
             index += 1
         }
         return part
+    }
+
+    /// Returns the byte that a backslash followed by `byte` stands for.
+    static func unescaped(_ byte: UInt8) -> UInt8 {
+        switch byte {
+        case UInt8(ascii: "t"): tab
+        case UInt8(ascii: "n"): lineFeed
+        default: byte
+        }
     }
 }
 

@@ -34,7 +34,7 @@ public struct GrepQuery: Hashable, Sendable {
     }
 
     /// How to search binary documents, which are those that contain a NUL byte. The modes follow
-    /// ripgrep.
+    /// ripgrep. The matching elements of a Redis collection are returned in every mode.
     public enum BinaryMode: UInt8, Sendable {
         /// Searches binary documents as if they were text (`-a`).
         case text = 0

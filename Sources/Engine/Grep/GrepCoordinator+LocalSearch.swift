@@ -19,9 +19,15 @@ extension GrepCoordinator {
             context.metrics.grep.searchesRejected += 1
             return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, &context)
         }
-        let skipped = skippedPartitions(of: message, context, replica)
+        var skipped = skippedPartitions(of: message, context, replica)
         var partitions = message.partitions
         partitions.subtract(skipped.partitions)
+        if !message.allowsStale {
+            let incomplete = chunkPresence.incompletePartitions(
+                among: partitions, for: message.query, at: context.now.wall, in: replica.store)
+            skipped.stale.formUnion(incomplete)
+            partitions.subtract(incomplete)
+        }
         // The minimum key versions that the query requires were checked above. Removing them lets
         // otherwise identical searches share a scan.
         var query = message.query
@@ -31,14 +37,13 @@ extension GrepCoordinator {
             peer: peer, request: request, skipped: skipped, lastUse: context.now.instant)
         context.timers.add(.localSearch(id), due: context.now.instant + context.timeouts.idleStream)
         context.metrics.grep.searches += 1
-        context.effects.append(
-            .search(
-                SearchTask(
-                    id: id, query: query, partitions: partitions, after: message.after,
-                    position: message.position, time: context.now.wall,
-                    snapshot: replica.store.snapshot(),
-                    timeout: budget, maxBytes: maxBytes(for: query, context),
-                    maxBatchDocuments: context.limits.searchBatchSize)))
+        var task = SearchTask(
+            id: id, query: query, partitions: partitions, after: message.after,
+            position: message.position, time: context.now.wall, snapshot: replica.store.snapshot(),
+            timeout: budget, maxBytes: maxBytes(for: query, context),
+            maxBatchDocuments: context.limits.searchBatchSize)
+        task.hasCollections = replica.store.collections.count > 0
+        context.effects.append(.search(task))
     }
 
     func skippedPartitions(

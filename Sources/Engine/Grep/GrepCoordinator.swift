@@ -26,6 +26,7 @@ package struct GrepCoordinator {
     var streamIDBySearch: [UInt64: UInt64] = [:]
     var localSearches: [UInt64: LocalSearch] = [:]
     var hedging = GrepHedging()
+    var chunkPresence = ChunkPresenceCheck()
 
     /// Finds the local search for a coordinator's request. At most one exists, because duplicate
     /// open requests are ignored.

@@ -4,8 +4,8 @@ import GrepvineDistCore
 struct SkippedPartitions: Equatable {
     /// Partitions that the node does not own in its topology, or is still recovering.
     var unavailable = PartitionSet()
-    /// Partitions in which the replica lacks a version that the query requires (rule G4), or may
-    /// have missed writes.
+    /// Partitions in which the replica lacks a version that the query requires (rule G4), may
+    /// have missed writes, or lacks a chunk of a collection that the query covers.
     var stale = PartitionSet()
     /// Keys that the query requires at a minimum version, but of which the replica has no record at
     /// all. If no owner has a record, the key counts as deleted.

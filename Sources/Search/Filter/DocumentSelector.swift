@@ -26,10 +26,8 @@ package struct DocumentSelector: Sendable {
     package func admits(
         key: UnsafeRawBufferPointer, contentType type: ContentType, written: WallTime
     ) -> Bool {
-        // Skip internal records: transaction commit records, a sorted set's duplicate chunks
-        // ordered by name, and the record that only lists the chunks of a large hash or set.
-        if type == .commit || type == .chunkByName || type.isChunkedTable { return false }
-        if let contentType, contentType != type { return false }
+        if type.isHidden { return false }
+        if let contentType, contentType != type.unchunked { return false }
         if let notBefore, written < notBefore { return false }
         if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }
         if excludesOtherDatabases, unsafe key.first == UInt8(ascii: "@"),

@@ -4,7 +4,8 @@
 ///
 /// Both the indexed text and a query's strings are folded. One index therefore serves
 /// case-sensitive and case-insensitive searches, and a query need not enumerate the case variants
-/// of its letters.
+/// of its letters. NUL is folded to a line feed, so that the index also serves searches in which it
+/// ends a line.
 struct CaseFoldTable: Sendable {
     static let shared = CaseFoldTable()
 
@@ -45,14 +46,15 @@ struct CaseFoldTable: Sendable {
         self.pages = pages
         self.pageOfBlock = pageOfBlock
         self.digest = digest
-        ascii = (0...255).map { byte in
-            (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte
+        ascii = (0...255).map { (byte: UInt8) -> UInt8 in
+            if byte == 0 { return 10 }
+            return (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte
         }
     }
 
     /// Returns each scalar that has case variants with its canonical scalar, in ascending order.
     private static func pairs() -> [(UInt32, UInt32)] {
-        var canonicalScalars: [UInt32: UInt32] = [:]
+        var canonicalScalars: [UInt32: UInt32] = [0: 10]
         for value in UInt32(0x41)..<end where canonicalScalars[value] == nil {
             guard let scalar = Unicode.Scalar(value), scalar.properties.changesWhenCaseMapped
             else { continue }

@@ -51,6 +51,16 @@
         }
     }
 
+    /// Adds the next live record, whose value is encoded and is searched as `text`. Such a record
+    /// is never split into several blocks.
+    package mutating func add(record: Int, key: Range<Int>, text: [UInt8]) {
+        documents.add(record, key: key)
+        if text.count > blockSize, textBytes > 0 { openBlock(at: record, record) }
+        skip(record: record)
+        unsafe text.withUnsafeBytes { unsafe buffers.collector.add($0) }
+        textBytes += text.count
+    }
+
     /// Adds the next record without indexing it, because it is dead or has no value.
     package mutating func skip(record: Int) {
         if let blockStart, record - blockStart < blockSize { return }

@@ -8,7 +8,7 @@ struct CaseFoldTableTests {
     @Test("case variants fold to one representative that is never longer in UTF-8")
     func representatives() {
         let table = CaseFoldTable.shared
-        for value in UInt32(0)...0x2_0000 {
+        for value in UInt32(1)...0x2_0000 {
             guard let scalar = Unicode.Scalar(value) else { continue }
             let folded = table.folded(value)
             if table.folded(folded) != folded { Issue.record("U+\(value): no stand-in") }

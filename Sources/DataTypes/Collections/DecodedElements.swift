@@ -1,0 +1,139 @@
+package import GrepvineDistCore
+
+/// The elements in some lines of a collection, decoded to the bytes that the client stored. Grep
+/// matches and indexes this form (design decision 0063).
+///
+/// A hash field is its name, a tab and its value, and a sorted set's member is followed by a tab
+/// and its score. A stream entry is its ID, fields and values, separated by tabs. Expiry times and
+/// a stream's metadata lines are left out.
+package struct DecodedElements {
+    /// The position of one element.
+    package struct Element {
+        /// The zero-based number of the element's line in the encoded text.
+        package let line: Int
+        /// The byte offset of that line in the encoded text.
+        package let offset: Int
+        /// The element's bytes in `text`.
+        package let range: Range<Int>
+    }
+
+    /// The elements in order. A line feed follows each one that does not end with a line feed.
+    package private(set) var text: [UInt8] = []
+    package private(set) var elements: [Element] = []
+    /// The ranges in `text` of the values of the element that was decoded last.
+    private var values: [Range<Int>] = []
+
+    private static let tab = CollectionTextCodec.tab
+    private static let lineFeed = CollectionTextCodec.lineFeed
+
+    /// Decodes complete lines of a collection of the unchunked type `type`.
+    ///
+    /// - Parameters:
+    ///   - time: If given, hash fields that have expired by then are left out.
+    ///   - accepts: If given, only elements with a value that it accepts are kept. The values are a
+    ///     list's element, a set's member, and the field values of a hash or a stream entry.
+    package init(
+        _ lines: [UInt8], of type: ContentType, at time: WallTime? = nil,
+        where accepts: (([UInt8]) -> Bool)? = nil
+    ) {
+        text.reserveCapacity(lines.count)
+        var (offset, line) = (0, 0)
+        while offset < lines.count {
+            let start = text.count
+            var end = offset
+            let expiry = appendElement(of: lines, at: &end, type)
+            var isKept = type != .stream || lines[offset] != UInt8(ascii: "@")
+            if let expiry, let time, expiry <= time { isKept = false }
+            if isKept, let accepts { isKept = hasValue(where: accepts) }
+            if isKept {
+                elements.append(Element(line: line, offset: offset, range: start..<text.count))
+                if text.count == start || text.last != Self.lineFeed { text.append(Self.lineFeed) }
+            } else {
+                text.removeLast(text.count - start)
+            }
+            (offset, line) = (end + 1, line + 1)
+        }
+    }
+
+    /// Returns text that contains the elements of one record, which may be a chunk or a root.
+    package static func textToIndex(of value: [UInt8], _ type: ContentType) -> [UInt8] {
+        guard type == .chunk else {
+            return type.isChunkedTable ? [] : Self(value, of: type.unchunked).text
+        }
+        // A chunk does not record the type of its collection. Only streams decode differently, and
+        // the name of a hash field can look like an entry's ID, so such a chunk is decoded twice.
+        let mayBeStream = StreamID(value.prefix { $0 != tab }) != nil
+        return Self(value, of: .hash).text + (mayBeStream ? Self(value, of: .stream).text : [])
+    }
+
+    private func hasValue(where accepts: ([UInt8]) -> Bool) -> Bool {
+        values.contains { accepts(Array(text[$0])) }
+    }
+
+    /// Decodes the line at `index` and advances `index` to its line feed. Returns the element's
+    /// expiry time, if it has one.
+    private mutating func appendElement(
+        of lines: [UInt8], at index: inout Int, _ type: ContentType
+    ) -> WallTime? {
+        values.removeAll(keepingCapacity: true)
+        let name = Self.appendColumn(of: lines, at: &index, to: &text)
+        if type != .hash, type != .stream { values.append(name) }
+        guard Self.skipTab(in: lines, at: &index) else { return nil }
+        if type == .stream {
+            appendFields(Self.column(of: lines, at: &index))
+        } else {
+            text.append(Self.tab)
+            let value = Self.appendColumn(of: lines, at: &index, to: &text)
+            if type == .hash { values.append(value) }
+        }
+        guard Self.skipTab(in: lines, at: &index) else { return nil }
+        let expiry = Int64(decimal: Self.column(of: lines, at: &index))
+        while index < lines.count, lines[index] != Self.lineFeed { index += 1 }
+        return expiry.map { WallTime(milliseconds: $0) }
+    }
+
+    /// Decodes the alternating fields and values of a stream entry, which are encoded like a list.
+    private mutating func appendFields(_ fields: [UInt8]) {
+        var (index, isValue) = (0, false)
+        while index < fields.count {
+            text.append(Self.tab)
+            let range = Self.appendColumn(of: fields, at: &index, to: &text)
+            if isValue { values.append(range) }
+            (index, isValue) = (index + 1, !isValue)
+        }
+    }
+
+    private static func skipTab(in lines: [UInt8], at index: inout Int) -> Bool {
+        guard index < lines.count, lines[index] == tab else { return false }
+        index += 1
+        return true
+    }
+
+    private static func column(of lines: [UInt8], at index: inout Int) -> [UInt8] {
+        var column: [UInt8] = []
+        _ = appendColumn(of: lines, at: &index, to: &column)
+        return column
+    }
+
+    /// Appends the unescaped column at `index` to `text` and returns its range there. Advances
+    /// `index` to the tab or line feed that ends the column.
+    private static func appendColumn(
+        of lines: [UInt8], at index: inout Int, to text: inout [UInt8]
+    ) -> Range<Int> {
+        let (first, count) = (text.count, lines.count)
+        var (start, end) = (index, index)
+        while end < count {
+            let byte = lines[end]
+            if byte == tab || byte == lineFeed { break }
+            end += 1
+            guard byte == CollectionTextCodec.backslash, end < count else { continue }
+            text += lines[start..<end - 1]
+            text.append(CollectionTextCodec.unescaped(lines[end]))
+            end += 1
+            start = end
+        }
+        text += lines[start..<end]
+        index = end
+        return first..<text.count
+    }
+}

@@ -1,0 +1,57 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Reads the text of one collection from a snapshot, a part at a time. A small collection has one
+/// part. The root of a chunked collection decides which chunks belong to it, and in which order.
+struct CollectionReader {
+    /// Consecutive lines of the collection's text.
+    struct Part {
+        /// The numbers of the lines, which start at 1.
+        let lines: Range<Int>
+        /// The byte offset of the first line.
+        let offset: Int
+        /// The key of the chunk that holds the lines, or nil if the collection's own record does.
+        let chunk: Key?
+    }
+
+    let key: Key
+    let version: Version
+    /// The unchunked type of the collection.
+    let type: ContentType
+    private(set) var parts: [Part] = []
+    /// The total size of the chunks read so far.
+    private(set) var chunkBytes = 0
+    private let layout: CollectionTextLayout
+
+    /// Returns nil if the record is an invalid root.
+    init?(_ record: RecordView, _ locator: inout RecordLocator) {
+        (key, version) = (Key(Array(record.key)), record.version)
+        type = record.contentType.unchunked
+        let bytes = Array(record.value)
+        if record.contentType.isChunked {
+            guard let layout = CollectionTextLayout(.init(record.contentType, bytes))
+            else { return nil }
+            self.layout = layout
+        } else {
+            layout = CollectionTextLayout(unchunked: bytes)
+        }
+        var (line, offset) = (1, 0)
+        for index in layout.indices {
+            let name = layout.chunkNames(in: index..<index + 1).first
+            let lines = line..<line + layout.lineCount(ofPart: index)
+            let chunk = name.map { InternalKey.chunk($0, of: key) }
+            parts.append(Part(lines: lines, offset: offset, chunk: chunk))
+            guard let size = layout.byteCount(ofPart: index) ?? text(index, &locator)?.count
+            else { return nil }
+            (line, offset) = (lines.upperBound, offset + size)
+        }
+    }
+
+    /// Returns the encoded lines of a part, or nil if the snapshot lacks its chunk.
+    mutating func text(_ index: Int, _ locator: inout RecordLocator) -> [UInt8]? {
+        let chunk = parts[index].chunk.flatMap { locator.find($0) }.map { Array($0.value) }
+        chunkBytes += chunk?.count ?? 0
+        return layout.page(index..<index + 1) { _ in chunk }?.bytes
+    }
+}

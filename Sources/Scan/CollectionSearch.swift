@@ -1,0 +1,191 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineSearch
+
+/// The search of one collection as one document (design decision 0063). Each element counts as one
+/// line of the document, and matches if any of its own lines does.
+///
+/// The search first selects the elements, and then collects them with their context. Both passes
+/// decode one chunk at a time.
+struct CollectionSearch {
+    private(set) var reader: CollectionReader
+    private let query: GrepQuery
+    private let time: WallTime
+    /// The pagination position, if earlier pages returned part of this collection.
+    private let position: GrepPosition?
+    /// The line numbers of the selected elements, ascending. Filled only for `lines` output.
+    private var selected: [Int] = []
+    private var selectedBytes = 0
+    private var hasElements = false
+    private var lastDecoded: (part: Int, elements: DecodedElements)?
+    private var hit: DocumentHit
+
+    /// No more elements are selected after this many bytes. The hit is then too large for a frame
+    /// already, so the node truncates it and reports the result as incomplete.
+    private static let maxSelectedBytes = 17 << 20
+
+    init(_ reader: CollectionReader, _ task: SearchTask) {
+        self.reader = reader
+        (query, time) = (task.query, task.time)
+        position = task.position?.key == reader.key ? task.position : nil
+        hit = DocumentHit(key: reader.key, version: reader.version, matchingLines: 0)
+    }
+
+    /// Returns the collection's hit, or nil if it has none or a chunk is missing. The node has
+    /// reported the partition of a missing chunk before the search started.
+    ///
+    /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
+    mutating func run(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<Key>?
+    ) -> DocumentHit? {
+        let limit = matcher.maxHits(after: position)
+        let resumeLine = position?.line ?? 0
+        for index in reader.parts.indices where hit.matchingLines < limit {
+            let part = reader.parts[index]
+            if part.lines.upperBound - 1 <= resumeLine { continue }
+            if let chunk = part.chunk, candidates?.contains(chunk) == false { continue }
+            guard let decoded = decode(index, &matcher, &locator) else { return nil }
+            select(from: decoded, of: part, upTo: limit, &matcher)
+            if selectedBytes > Self.maxSelectedBytes { break }
+        }
+        if query.output == .keysWithoutMatch {
+            let passesFilter = hasElements || query.filter.jsonPath == nil
+            hit.matchingLines = hit.matchingLines == 0 && passesFilter ? 1 : 0
+        }
+        guard hit.matchingLines > 0 else { return nil }
+        guard query.output == .lines else { return hit }
+        return collectLines(&matcher, &locator) ? hit : nil
+    }
+
+    /// Decodes a part. Returns nil if its chunk is missing or the search was stopped.
+    private mutating func decode(
+        _ index: Int, _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    ) -> DecodedElements? {
+        if let lastDecoded, lastDecoded.part == index { return lastDecoded.elements }
+        guard !matcher.pollStop(), let text = reader.text(index, &locator) else { return nil }
+        let decoded = DecodedElements(text, of: reader.type, at: time, where: matcher.valueFilter)
+        lastDecoded = (index, decoded)
+        return decoded
+    }
+
+    private mutating func select(
+        from decoded: DecodedElements, of part: CollectionReader.Part, upTo limit: Int,
+        _ matcher: inout LineMatcher
+    ) {
+        hasElements = hasElements || !decoded.elements.isEmpty
+        let offsets = matcher.matchingLineOffsets(in: decoded.text)
+        var next = 0
+        for element in decoded.elements where hit.matchingLines < limit {
+            let (first, end) = (next, decoded.end(of: element))
+            while next < offsets.count, offsets[next] < end { next += 1 }
+            let number = part.lines.lowerBound + element.line
+            guard (next > first) != query.options.inverted, number > position?.line ?? 0
+            else { continue }
+            hit.matchingLines += 1
+            if query.output == .lines {
+                selected.append(number)
+                selectedBytes += element.range.count + 1
+            } else if query.output == .matchCounts {
+                hit.matches += max(1, matcher.matchRanges(in: decoded.lines(of: element)).count)
+            }
+        }
+    }
+
+    /// Adds the selected elements and their context to the hit. Returns false if that failed.
+    private mutating func collectLines(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    ) -> Bool {
+        var window = ContextWindow(selected, query, after: position)
+        let isAtLimit = hit.matchingLines == matcher.maxHits(after: position)
+        let lastSelected = selected.last ?? 0
+        for (index, part) in reader.parts.enumerated() {
+            guard window.overlaps(part.lines) else { continue }
+            guard let decoded = decode(index, &matcher, &locator) else { return false }
+            for element in decoded.elements {
+                let number = part.lines.lowerBound + element.line
+                guard window.overlaps(number..<number + 1) else { continue }
+                let lines = decoded.lines(of: element)
+                var isMatch = window.isSelected(number)
+                // As in a string, trailing context that matches is marked but not counted.
+                if isAtLimit, number > lastSelected {
+                    let isEmpty = matcher.matchingLineOffsets(in: lines).isEmpty
+                    isMatch = isEmpty == query.options.inverted
+                }
+                let line = DocumentHit.Line(
+                    element: Array(decoded.text[element.range]), number: number,
+                    offset: part.offset + element.offset, isMatch: isMatch,
+                    matches: isMatch == query.options.inverted ? [] : matcher.matchRanges(in: lines)
+                )
+                if window.isSelected(number) { hit.matches += line.matches.count }
+                hit.lines.append(line)
+            }
+        }
+        return true
+    }
+}
+
+/// Decides which lines a hit contains: the selected ones and their context. Lines must be tested in
+/// ascending order.
+private struct ContextWindow {
+    private let selected: [Int]
+    private let before: Int
+    private let after: Int
+    /// The last line of the context that earlier pages returned.
+    private let lastReturned: Int
+    /// The index of the first selected line that is not before the lines tested last.
+    private var next = 0
+
+    init(_ selected: [Int], _ query: GrepQuery, after position: GrepPosition?) {
+        let after = min(query.contextAfter, 1 << 40)
+        self.selected = selected
+        self.before = min(query.contextBefore, 1 << 40)
+        self.after = after
+        lastReturned = position.map { min($0.line, 1 << 40) + after } ?? 0
+    }
+
+    mutating func overlaps(_ lines: Range<Int>) -> Bool {
+        while next < selected.count, selected[next] < lines.lowerBound { next += 1 }
+        if next > 0, lines.lowerBound <= selected[next - 1] + after { return true }
+        guard next < selected.count else { return false }
+        let first = min(selected[next], max(selected[next] - before, lastReturned + 1))
+        return first < lines.upperBound
+    }
+
+    /// Returns whether the line that was tested last is a selected one.
+    func isSelected(_ line: Int) -> Bool { next < selected.count && selected[next] == line }
+}
+
+extension DecodedElements {
+    /// Returns the offset in `text` just past the line feed that ends an element's last line.
+    fileprivate func end(of element: Element) -> Int {
+        let end = element.range.upperBound
+        return !element.range.isEmpty && text[end - 1] == 10 ? end : end + 1
+    }
+
+    fileprivate func lines(of element: Element) -> [UInt8] {
+        Array(text[element.range.lowerBound..<end(of: element)])
+    }
+}
+
+extension DocumentHit.Line {
+    /// Creates the line that shows an element. A line feed in the element is shown as `\n`, and the
+    /// ranges of the matches move accordingly.
+    fileprivate init(
+        element: [UInt8], number: Int, offset: Int, isMatch: Bool, matches: [Range<Int>]
+    ) {
+        self.init(number: number, offset: offset, text: element, isMatch: isMatch, matches: matches)
+        guard element.contains(10) else { return }
+        text = []
+        var next = 0
+        let lines = element.split(separator: 10, omittingEmptySubsequences: false)
+        for (shift, line) in lines.enumerated() {
+            if shift > 0 { text += #"\n"#.utf8 }
+            text += line
+            while next < matches.count, matches[next].lowerBound <= line.endIndex {
+                let match = matches[next]
+                self.matches[next] = match.lowerBound + shift..<match.upperBound + shift
+                next += 1
+            }
+        }
+    }
+}

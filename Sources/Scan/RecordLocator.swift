@@ -1,0 +1,102 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+/// Finds the roots and chunks of chunked collections in a snapshot by key. The store's key index
+/// belongs to the node's thread, so this uses each segment's document table instead, and reads the
+/// record headers that no table covers once, on first use.
+struct RecordLocator {
+    private typealias Location = (segment: Int, offset: Int)
+
+    private let snapshot: [SegmentSnapshot]
+    private var indexes: [(segment: Int, view: TrigramIndexView)] = []
+    /// The roots and chunks in the bytes that no index covers.
+    private var unindexed: [Key: Location] = [:]
+    private var unindexedRootKeys: [Key] = []
+    private var isPrepared = false
+    /// The position in `indexes` of the last record found. Its neighbours are often there too.
+    private var lastIndex = 0
+    /// The serial number of a segment that is corrupt on disk. When set, a lookup may have failed.
+    private(set) var corruptSegment: UInt64?
+
+    init(_ snapshot: [SegmentSnapshot]) { self.snapshot = snapshot }
+
+    /// Returns the keys of the roots that are in no document table.
+    mutating func unindexedRoots() -> [Key] {
+        prepare()
+        return unindexedRootKeys
+    }
+
+    /// Returns the root or chunk with this key, or nil if the snapshot has no intact one.
+    mutating func find(_ key: Key) -> RecordView? {
+        prepare()
+        guard let location = unindexed[key] ?? findIndexed(key) else { return nil }
+        let segment = snapshot[location.segment]
+        let record = segment.record(at: location.offset)
+        guard segment.isIntact(record) else {
+            corruptSegment = segment.serial
+            return nil
+        }
+        return Self.isRootOrChunk(record) ? record : nil
+    }
+
+    private static func isRootOrChunk(_ record: RecordView) -> Bool {
+        !record.isTombstone && (record.contentType.isChunk || record.contentType.isChunked)
+    }
+
+    private mutating func findIndexed(_ key: Key) -> Location? {
+        for step in indexes.indices {
+            let position = (lastIndex + step) % indexes.count
+            let (number, index) = indexes[position]
+            let segment = snapshot[number]
+            let first = index.partitionPoint(in: segment) {
+                $0.lexicographicallyPrecedes(key.bytes)
+            }
+            guard first < index.documentCount, let offset = index.document(first),
+                !segment.isDead(at: offset), segment.record(at: offset).key.elementsEqual(key.bytes)
+            else { continue }
+            lastIndex = position
+            return (number, offset)
+        }
+        return nil
+    }
+
+    private mutating func prepare() {
+        guard !isPrepared else { return }
+        isPrepared = true
+        for (number, segment) in snapshot.enumerated() {
+            var offset = 0
+            if let index = segment.index.flatMap(TrigramIndexView.init),
+                index.segmentBytes <= segment.tail
+            {
+                indexes.append((number, index))
+                offset = index.segmentBytes
+            }
+            while offset < segment.tail {
+                let record = segment.record(at: offset)
+                if record.isCorruptSentinel { corruptSegment = segment.serial }
+                if Self.isRootOrChunk(record), !segment.isDead(at: offset) {
+                    let key = Key(Array(record.key))
+                    unindexed[key] = (number, offset)
+                    if record.contentType.isChunked { unindexedRootKeys.append(key) }
+                }
+                offset += record.size
+            }
+        }
+    }
+}
+
+extension TrigramIndexView {
+    /// Returns the position of the first document in the table for whose key `isBefore` is false.
+    func partitionPoint(
+        in segment: SegmentSnapshot, _ isBefore: (UnsafeRawBufferPointer) -> Bool
+    ) -> Int {
+        var (low, high) = (0, documentCount)
+        while low < high {
+            let middle = (low + high) / 2
+            guard let offset = document(middle) else { return 0 }
+            if isBefore(segment.record(at: offset).key) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}

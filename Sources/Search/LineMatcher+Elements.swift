@@ -1,0 +1,49 @@
+package import GrepvineDistCore
+
+/// Support for searching the elements of a collection. An element may have several lines, so the
+/// caller decides which elements are hits. The matching here ignores `inverted`.
+extension LineMatcher {
+    /// Returns the start offset of each matching line, in ascending order.
+    package mutating func matchingLineOffsets(in text: [UInt8]) -> [Int] {
+        unsafe splitAtNUL(text).withUnsafeBytes { bytes in
+            var lines = HitLineIterator(isInverted: false)
+            var offsets: [Int] = []
+            while let line = unsafe lines.next(in: bytes, &finder) {
+                offsets.append(line.lowerBound)
+            }
+            return offsets
+        }
+    }
+
+    /// Returns the ranges of the matches in all lines, in ascending order.
+    package mutating func matchRanges(in text: [UInt8]) -> [Range<Int>] {
+        unsafe splitAtNUL(text).withUnsafeBytes { bytes in
+            var lines = HitLineIterator(isInverted: false)
+            var ranges: [Range<Int>] = []
+            while let line = unsafe lines.next(in: bytes, &finder) {
+                let start = line.lowerBound
+                let spans = unsafe finder.spans(in: bytes, from: start, to: line.upperBound)
+                ranges += spans.map { start + $0.lowerBound..<start + $0.upperBound }
+            }
+            return ranges
+        }
+    }
+
+    /// The query's JSON filter as a test of one value, or nil if the query has none.
+    package var valueFilter: (([UInt8]) -> Bool)? {
+        guard let filter = jsonFilter else { return nil }
+        return { value in unsafe filter.matches(value.span.bytes) }
+    }
+
+    private func splitAtNUL(_ text: [UInt8]) -> [UInt8] {
+        query.endsLinesAtNUL && text.contains(0) ? text.map { $0 == 0 ? 10 : $0 } : text
+    }
+}
+
+extension GrepQuery {
+    /// Whether every document in scope is a hit whatever it contains, as in a key listing.
+    package var selectsEveryDocument: Bool {
+        pattern.isEmpty && options.inverted && !options.wholeWords && output == .keysWithoutMatch
+            && filter.jsonPath == nil
+    }
+}

@@ -1,0 +1,211 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineScan
+@testable import NodeTestSupport
+
+@Suite("Searching collections")
+struct CollectionSearchTests {
+    /// Runs commands on a node with small chunks, and copies its records into an indexed store.
+    private static func fixture(
+        _ commands: [[String]], into fixture: SearchFixture = SearchFixture()
+    ) -> SearchFixture {
+        let client = TestRedisClient(TestNode { $0.limits.chunkSize = 256 })
+        for command in commands { #expect(!client.complete(command).hasPrefix("-")) }
+        for segment in client.test.node.store.snapshot() {
+            segment.forEachRecord { record in
+                let hash = fixture.store.hash(of: record)
+                return fixture.store.merge(record, hash: hash) == .accepted
+            }
+        }
+        fixture.indexAll()
+        return fixture
+    }
+
+    /// Returns the commands that store the elements under `key` in a collection of the given type.
+    private static func store(_ elements: [String], as type: String, key: String = "c")
+        -> [[String]]
+    {
+        let numbered = elements.enumerated()
+        return switch type {
+        case "list": [["RPUSH", key] + elements]
+        case "set": [["SADD", key] + elements]
+        case "hash": [["HSET", key] + numbered.flatMap { ["f\($0.offset)", $0.element] }]
+        case "zset": [["ZADD", key] + numbered.flatMap { ["\($0.offset)", $0.element] }]
+        default: numbered.map { ["XADD", key, "\($0.offset + 1)-0", "f", $0.element] }
+        }
+    }
+
+    private static let types = ["list", "set", "hash", "zset", "stream"]
+
+    private static func filler(_ count: Int) -> [String] {
+        (0..<count).map { "element number \($0) of the collection" }
+    }
+
+    /// Returns the text that `grepvine get` prints for the chunked collection `c`.
+    private static func text(in fixture: SearchFixture) throws -> (text: [UInt8], root: Record) {
+        var locator = RecordLocator(fixture.snapshot(withIndex: false))
+        let found = locator.find("c")?.record
+        let root = try #require(found)
+        let layout = try #require(CollectionTextLayout(.init(root.contentType, root.value)))
+        let page = layout.page(layout.indices) {
+            locator.find(InternalKey.chunk($0, of: "c"))?.record.value
+        }
+        return (try #require(page).bytes, root)
+    }
+
+    private static func hits(
+        _ query: GrepQuery, _ fixture: SearchFixture, withIndex: Bool = true,
+        from position: GrepPosition? = nil
+    ) throws -> [DocumentHit] {
+        var search = try SnapshotSearch(
+            SearchTask(
+                id: 1, query: query, partitions: PartitionSet(Partition.all), position: position,
+                time: TestNode.start + .seconds(5),
+                snapshot: fixture.snapshot(withIndex: withIndex), timeout: .seconds(600)))
+        var hits: [DocumentHit] = []
+        while true {
+            let report = search.report(shouldStop: { false }, shouldYield: { false })
+            hits += report.hits
+            if report.state.isFinal { return hits }
+        }
+    }
+
+    private static func lines(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [String] {
+        let found = try hits(query, fixture)
+        #expect(try found == hits(query, fixture, withIndex: false))
+        return found.flatMap(\.lines).map { String(decoding: $0.text, as: UTF8.self) }
+    }
+
+    @Test(
+        "a chunked collection gives the hits of its text stored as one string",
+        arguments: ["list", "set", "hash", "zset"])
+    func equalsString(_ type: String) throws {
+        let fixture = Self.fixture(Self.store(Self.filler(150), as: type))
+        let (text, root) = try Self.text(in: fixture)
+        var random = SeededGenerator(seed: 1)
+        for round in 0..<60 {
+            var query = GrepQuery(["number 7", "r 1.5 ", "[38] o", "absent", "^"][round % 5])
+            query.output =
+                [.lines, .lines, .lineCounts, .matchCounts, .keys, .keysWithoutMatch][
+                    round / 5 % 6]
+            query.options.inverted = Int.random(in: 0..<4, using: &random) == 0
+            query.contextBefore = Int.random(in: 0..<12, using: &random)
+            query.contextAfter = Int.random(in: 0..<12, using: &random)
+            query.limit = Bool.random(using: &random) ? 5 : nil
+            query.limitPerDocument = Bool.random(using: &random) ? 9 : nil
+            query.filter.globs = ["c"]
+            let resumes = query.output == .lines && round >= 30
+            let position = resumes ? GrepPosition(key: "c", line: 70, matchingLines: 2) : nil
+            var matcher = try LineMatcher(query)
+            let expected = matcher.search(
+                text.span.bytes, key: "c", version: root.version, after: position)
+            let found = try Self.hits(query, fixture, withIndex: round % 2 == 0, from: position)
+            #expect(found == [expected].compactMap { $0 }, "\(query)")
+        }
+    }
+
+    @Test("elements are matched as the client stored them", arguments: types, [0, 100])
+    func unescaped(_ type: String, _ others: Int) throws {
+        let elements = [#"App\Jobs\Mail"#, "Traceback\nValueError: x", "left\tright", "ab\0cd"]
+        let fixture = Self.fixture(Self.store(elements + Self.filler(others), as: type))
+        let expected = [
+            (#"App\\Jobs"#, #"App\Jobs\Mail"#), (#"^ValueError\b"#, #"Traceback\nValueError: x"#),
+            (#"left\tright"#, "left\tright"), (#"b\x00c"#, "ab\0cd"),
+        ]
+        for (pattern, text) in expected {
+            let found = try Self.lines(GrepQuery(pattern), fixture)
+            #expect(found.count == 1 && found[0].contains(text), "\(pattern): \(found)")
+        }
+        for pattern in ["nValueError", #"App\\\\Jobs"#, "tright"] {
+            #expect(try Self.lines(GrepQuery(pattern), fixture) == [])
+        }
+        let line = try #require(Self.hits(GrepQuery("ValueError"), fixture).first?.lines.first)
+        #expect(line.matches.map { Array(line.text[$0]) } == [Array("ValueError".utf8)])
+    }
+
+    @Test("a JSON path selects the elements to search", arguments: types, [0, 100])
+    func jsonPath(_ type: String, _ others: Int) throws {
+        let elements = [#"{"n":1,"s":"a\"tea"}"#, #"{"n":2,"s":"b\"tea"}"#, "tea"]
+        let fixture = Self.fixture(Self.store(elements + Self.filler(others), as: type))
+        var query = GrepQuery("tea")
+        query.filter.jsonPath = "$.n > 1"
+        let found = try Self.lines(query, fixture)
+        #expect(found.count == 1 && found[0].contains(elements[1]), "\(found)")
+    }
+
+    @Test("a key listing names each collection once and no chunk")
+    func listing() throws {
+        let fixture = Self.fixture(
+            Self.types.flatMap { Self.store(Self.filler(60), as: $0, key: $0) })
+        var query = GrepQuery("")
+        (query.options.inverted, query.output) = (true, .keysWithoutMatch)
+        #expect(try Self.hits(query, fixture).map(\.key) == Self.types.sorted().map { Key($0) })
+    }
+
+    @Test("chunks that the root no longer names are not found", arguments: types)
+    func unnamedChunks(_ type: String) throws {
+        let fixture = Self.fixture(Self.store(Self.filler(100), as: type))
+        #expect(try Self.lines(GrepQuery("element"), fixture).count == 100)
+        Key("c").bytes.withUnsafeBytes { key in
+            let hash = fixture.store.hash(of: key, partition: Partition(of: Key("c")))
+            let version = Version(clock: HybridTimestamp(TestNode.start + .seconds(1)), origin: 1)
+            _ = fixture.store.merge(key: key, hash: hash, version: version, kind: .tombstone)
+        }
+        #expect(try Self.lines(GrepQuery("element"), fixture) == [])
+    }
+
+    @Test("expired fields, trimmed entries and metadata are not found", arguments: [3, 100])
+    func removedElements(_ count: Int) throws {
+        let fixture = Self.fixture(
+            Self.store(Self.filler(count), as: "hash", key: "h")
+                + Self.store(Self.filler(count), as: "stream", key: "s") + [
+                    ["HEXPIRE", "h", "1", "FIELDS", "1", "f0"], ["XTRIM", "s", "MINID", "2"],
+                    ["HEXPIRE", "h", "900", "FIELDS", "1", "f1"],
+                    ["XGROUP", "CREATE", "s", "readers", "0"],
+                ])
+        #expect(try Self.lines(GrepQuery("number 0 |readers"), fixture) == [])
+        #expect(try Self.lines(GrepQuery("number 1 .*collection$"), fixture).count == 2)
+        #expect(try Self.lines(GrepQuery(""), fixture).count == 2 * (count - 1))
+    }
+
+    @Test("the index skips the chunks that cannot match")
+    func skipsChunks() throws {
+        let fixture = Self.fixture(Self.store(["needle"] + Self.filler(3000), as: "set"))
+        let (hits, work) = try SearchFixture.run(
+            GrepQuery("needle"), fixture.snapshot(withIndex: true))
+        #expect(hits.map(\.key) == ["c"])
+        #expect(work.skippedBytes > 2 * work.scannedBytes)
+    }
+
+    @Test("a search in key order finds collections whose root or chunks are not indexed")
+    func keyOrder() throws {
+        let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 1 << 14)
+        for number in 0..<80 {
+            fixture.set(Key("z\(number)"), [UInt8](repeating: 10, count: 1 << 16))
+        }
+        _ = Self.fixture(Self.store(Self.filler(100), as: "hash"), into: fixture)
+        _ = Self.fixture(Self.store(Self.filler(100), as: "list", key: "d"), into: fixture)
+        var query = GrepQuery("77")
+        query.limit = 10
+        #expect(try Self.hits(query, fixture).map(\.key) == ["c", "d"])
+    }
+
+    @Test("the index finds a line that a NUL byte ends, if the query splits lines there")
+    func nulEndsLine() throws {
+        let fixture = SearchFixture()
+        fixture.set("pickle", Array("head\0ada@example.org\0tail".utf8))
+        for number in 0..<400 { fixture.set(Key("k\(number)"), Array(Self.filler(1)[0].utf8)) }
+        fixture.indexAll()
+        var query = GrepQuery(#"^ada@example\.org$"#)
+        query.binary = .report
+        let (hits, work) = try SearchFixture.run(query, fixture.snapshot(withIndex: true))
+        #expect(hits.map(\.binaryOffset) == [4] && work.skippedBytes > 0)
+        query.binary = .text
+        #expect(try Self.hits(query, fixture) == [])
+    }
+}
