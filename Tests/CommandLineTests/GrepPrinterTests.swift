@@ -62,6 +62,33 @@ struct GrepPrinterTests {
         #expect(ours == theirs)
     }
 
+    @Test("a value with a NUL byte is searched by default and reported as a binary match")
+    func binaryByDefault() throws {
+        let documents = [(key: "a", text: Array("x\0foo\n".utf8)), (key: "b", text: [0x66, 0])]
+        #expect(
+            try Self.ours(["^foo"], over: documents).bytes
+                == Ripgrep.run(["^foo"], over: documents).bytes)
+    }
+
+    @Test("a matching element with a NUL byte is replaced by the notice of a binary match")
+    func binaryElement() throws {
+        let (values, arguments) = try ToolRun.values("grep", ["-N", "foo"])
+        let request = try GrepCommandOptions(
+            values, arguments: arguments, console: ToolRun.console())
+        let lines = ["a\0foo", "foo"].enumerated().map {
+            DocumentHit.Line(
+                number: $0.offset + 1, offset: $0.offset * 6, text: Array($0.element.utf8),
+                isMatch: true)
+        }
+        var printer = GrepPrinter(request.style)
+        var bytes: [UInt8] = []
+        printer.print(
+            DocumentHit(key: "h", version: .zero, matchingLines: 2, lines: lines), to: &bytes)
+        #expect(
+            String(decoding: bytes, as: UTF8.self)
+                == "h:foo\nh: binary file matches (found \"\\0\" byte around offset 1)\n")
+    }
+
     /// Re-encodes each JSON record with sorted keys and without the fields that cannot match.
     private static func lines(_ bytes: [UInt8]) throws -> [String] {
         try bytes.split(separator: 0x0a).map { line in
@@ -86,7 +113,10 @@ struct GrepPrinterTests {
         }
     }
 
-    private static func ours(_ argv: [String]) throws -> (code: ExitCode, bytes: [UInt8]) {
+    private static func ours(
+        _ argv: [String],
+        over documents: [(key: String, text: [UInt8])] = GrepPrinterTests.documents
+    ) throws -> (code: ExitCode, bytes: [UInt8]) {
         let (values, arguments) = try ToolRun.values("grep", argv)
         let request = try GrepCommandOptions(
             values, arguments: arguments, console: ToolRun.console())

@@ -182,18 +182,19 @@ struct GrepCommandOptions {
         style.hasContext = query.contextBefore > 0 || query.contextAfter > 0
     }
 
-    /// Selects how binary documents are handled. By default they are skipped, like files that
-    /// ripgrep finds in a directory.
+    /// Selects how binary documents are handled. A cache holds many binary values, so they are
+    /// searched by default. Local files are skipped, like those that ripgrep finds in a directory.
     private mutating func configureBinaryMode(_ values: ResolvedSettings) {
         if values.toggle("text") {
             query.binary = .text
         } else {
-            query.binary = values.toggle("binary") ? .report : .skip
+            query.binary = values.toggle("binary") || files == nil ? .report : .skip
         }
         style.skipsBinary = query.binary == .skip
         // With JSON output, a binary document's matching lines are all printed, with the offset of
         // its NUL byte, instead of a "binary file matches" notice.
         if query.binary == .report, style.format == .json { query.binary = .splitAtNUL }
+        style.hidesBinaryLines = query.binary == .report
     }
 
     /// Escapes `text` so that it matches literally in a regular expression.

@@ -73,6 +73,7 @@ struct GrepPrinter {
         _ hit: DocumentHit, _ isExplicit: Bool, isFirst: Bool, _ document: inout DocumentProgress,
         to bytes: inout [UInt8]
     ) {
+        let hit = style.hidesBinaryLines ? hit.withoutBinaryLines : hit
         if isFirst, !hit.lines.isEmpty { printPrelude(hit.key, to: &bytes) }
         for line in hit.lines {
             if style.hasContext, line.number != document.nextLine {
@@ -130,5 +131,19 @@ struct GrepPrinter {
         }
         bytes += String(count).utf8
         bytes += style.lineEnd
+    }
+}
+
+extension DocumentHit {
+    /// The hit without its lines that contain a NUL byte. If one of them matches, the hit has the
+    /// offset of that byte instead.
+    fileprivate var withoutBinaryLines: DocumentHit {
+        guard lines.contains(where: { $0.text.contains(0) }) else { return self }
+        var hit = self
+        hit.lines.removeAll { $0.text.contains(0) }
+        for line in lines where line.isMatch && hit.binaryOffset == nil {
+            hit.binaryOffset = line.text.firstIndex(of: 0).map { line.offset + $0 }
+        }
+        return hit
     }
 }

@@ -42,6 +42,8 @@ struct GrepStyle: Hashable, Sendable {
     var statistics = false
     /// Whether the search of a document stops at its first NUL byte.
     var skipsBinary = true
+    /// Whether a line with a NUL byte (an element of a collection) is replaced by a notice.
+    var hidesBinaryLines = false
     var matchSeparator = Array(":".utf8)
     var contextFieldSeparator = Array("-".utf8)
     /// The separator between non-adjacent groups of lines; nil for none.

@@ -75,8 +75,8 @@ extension Setting {
             "text", short: "a", .toggle, "Search binary documents (those with NUL bytes) as text."),
         matching(
             "binary", .toggle,
-            "Keep searching after a NUL byte and report whether there is a match. Default: stop "
-                + "there."),
+            "Keep searching after a NUL byte and report whether there is a match. This is the"
+                + " default, except with --files."),
         matching(
             "max-depth", isRipgrepFlag: true, .integer(0...10_000),
             "With --files: maximum depth of directory traversal."),
