@@ -105,11 +105,9 @@ struct ChunkedCollectionTests {
         try await withNode { client in
             try await fill("k", with: "rpush", client)
             let root = try await root(of: "k", client)
-            // A quorum read would find this plain value and return it as a chunk.
+            // Loading this chunk would fail with `data-loss`.
             var lines = root.value.split(separator: 10, omittingEmptySubsequences: false)
             var fields = lines[1].split(separator: 9, omittingEmptySubsequences: false)
-            let chunk = try await self.root(of: Key(Array("k#".utf8) + fields[1]), client)
-            try await client.set("k#forged", chunk.value)
             fields[1] = Array("forged".utf8)[...]
             lines[1] = Array(fields.joined(separator: [9]))[...]
             let forged = CollectionPageRequest.Root(
@@ -132,16 +130,11 @@ struct ChunkedCollectionTests {
         }
     }
 
-    @Test("a missing chunk is an error and not a shorter collection")
-    func missingChunk() async throws {
+    @Test("the client rejects the key of a chunk")
+    func reservedKey() async throws {
         try await withNode { client in
-            try await fill("k", with: "rpush", client)
-            // The second line of a root begins with the name of the first chunk.
-            let lines = try await root(of: "k", client).value.split(separator: UInt8(ascii: "\n"))
-            let name = lines[1].split(separator: UInt8(ascii: "\t"))[0]
-            #expect(try await client.delete(Key(Array("k#".utf8) + name)).existed)
-            let failure = await thrown { try await client.get("k") }
-            #expect(failure?.code == .conflict)
+            let chunk = InternalKey.chunk(Array("name".utf8), of: "k")
+            #expect(await thrown { try await client.delete(chunk) }?.code == .badRequest)
         }
     }
 }

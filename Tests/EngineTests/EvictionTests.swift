@@ -80,7 +80,7 @@ struct EvictionTests {
         #expect(try client.value("GET k").text == "v")
     }
 
-    @Test("a copy of an evicted version is rejected and its sender is told to evict it (E1)")
+    @Test("a copy of an evicted version is rejected and its sender gets an eviction notice (E1)")
     func copies() throws {
         #expect(sendEvictionNotice("k", version(-5), from: test.node.id))
         let old = Record(key: "k", version: version(-9), value: [1])

@@ -145,6 +145,7 @@ extension AtomicCommandCoordinator {
         if let failure = round.chunks.failure {
             releasePromise(ballot, on: collection, &context, &replica)
             deleteChunks(round.chunks.added, of: collection, &context)
+            guard failure.code != .conflict else { return backOff(collection, &context) }
             return finishRound(collection, .failure(failure), &context, &replica)
         }
         context.write(
@@ -202,7 +203,7 @@ extension WriteCoordinator.Outcome {
         case .written: nil
         case .conflict:
             Failure(
-                .unavailable, cause: "no quorum accepted a chunk of the collection",
+                .conflict, cause: "no quorum accepted a chunk of the collection",
                 outcome: .notApplied)
         case .failed(let failure):
             failure.failure(naming: { context.name(of: $0) }).with(.notApplied)

@@ -300,7 +300,7 @@ extension AtomicCommandCoordinator {
     }
 
     /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
-    private mutating func backOff(_ key: Key, _ context: inout NodeContext) {
+    mutating func backOff(_ key: Key, _ context: inout NodeContext) {
         guard let conflicts = queues[key]?.conflicts else { return }
         context.metrics.atomicCommandRetries += 1
         requeueRound(key)
