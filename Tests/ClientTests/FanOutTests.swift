@@ -143,16 +143,6 @@ struct FanOutTests {
         }
     }
 
-    @Test("nodes with an older protocol version receive unbatched frames")
-    func olderNodes() async throws {
-        try await withOwners(greeting: .welcome(version: 5)) { client, cluster in
-            let entry = try await client.get(Self.key, consistency: .quorum)
-            let receipt = try await client.set(Self.key, [1], consistency: .all)
-            #expect(entry?.text == "purple" && receipt.acks == 3)
-            #expect(cluster.nodes.flatMap(\.batches.all).isEmpty)
-        }
-    }
-
     @Test("reads rotate the value request among owners that keep all values in memory")
     func rotation() async throws {
         try await withOwners(greeting: .welcome(keepsAllInMemory: true)) { client, cluster in

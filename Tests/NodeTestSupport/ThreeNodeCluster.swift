@@ -37,7 +37,8 @@ final class ThreeNodeCluster {
             test.node.replica.startHistory(after: HybridTimestamp(rawValue: 0))
             for id in Self.ids where id != test.node.id {
                 test.node.handle(
-                    .linkUp(id, protocolVersion: ProtocolVersion.batchedValueReads), at: test.now)
+                    .linkUp(id, protocolVersion: ProtocolVersion.supported.upperBound), at: test.now
+                )
             }
             test.learnTime()
         }

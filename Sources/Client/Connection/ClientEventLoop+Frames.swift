@@ -102,9 +102,7 @@ extension ClientEventLoop {
         link.failures = 0
         link.lastFailure = nil
         link.node = welcome.node
-        link.supportsBatches =
-            welcome.protocolVersion >= ProtocolVersion.clientBatches
-            && configuration.maxFrame >= ClientRequestBatcher.maxReplySize
+        link.supportsBatches = configuration.maxFrame >= ClientRequestBatcher.maxReplySize
         link.keepsAllInMemory = welcome.keepsAllInMemory
         updateMemberLinks()
         let queued = link.queue

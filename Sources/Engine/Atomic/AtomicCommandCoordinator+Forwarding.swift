@@ -92,7 +92,7 @@ extension AtomicCommandCoordinator {
         let id = ForwardedCommandID(node: peer, requestID: header.requestID)
         guard !replica.replyCache.isRevoked(id) else { return }
         let budget = header.deadline == 0 ? timeout : .milliseconds(Int64(header.deadline))
-        let remaining = budget - context.age(of: header, from: peer)
+        let remaining = budget - context.age(of: header)
         guard remaining > .zero else { return }
         let queued = QueuedCommand(
             command: command, requester: .peer(peer, header.requestID),

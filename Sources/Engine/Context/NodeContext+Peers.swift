@@ -52,10 +52,8 @@ extension NodeContext {
     /// Time since a frame was sent with `includesSendTime`, accurate to the clock skew of a few
     /// tenths of a second. A process that resumes after a pause has no other way to tell that
     /// buffered frames are old.
-    func age(of header: FrameHeader, from peer: NodeID) -> Duration {
-        guard let peer = peers[peer], peer.protocolVersion >= ProtocolVersion.timestampedForwarding
-        else { return .zero }
-        return max(.zero, now.wall - HybridTimestamp(rawValue: header.clock).wall)
+    func age(of header: FrameHeader) -> Duration {
+        max(.zero, now.wall - HybridTimestamp(rawValue: header.clock).wall)
     }
 
     /// Time since the last frame arrived from the peer.
@@ -114,12 +112,5 @@ extension NodeContext {
         FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
             clock: (timestamp ?? clock.latest).rawValue)
-    }
-
-    /// Whether the peer understands `allowsStale`, the request flag without which an owner that may
-    /// have missed writes declines to serve its data. Older protocol versions always reply with the
-    /// data they have.
-    func supportsAllowsStale(_ peer: NodeID) -> Bool {
-        peers[peer].map { $0.protocolVersion >= ProtocolVersion.batchedValueReads } ?? true
     }
 }

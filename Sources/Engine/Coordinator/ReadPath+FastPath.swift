@@ -112,9 +112,7 @@ extension ReadPath {
         for rotation in 0..<context.routes.ownerCount {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
             let (ownerIndex, peer) = (owner.preference, owner.peer)
-            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer),
-                read.isLocalOwner
-                    || context.peers.all[peer].protocolVersion >= ProtocolVersion.batchedValueReads
+            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
             else { continue }
             let rank = context.peers.all[peer].health.rank(at: context.now.instant)
             let order = prefersSuccessor ? rotation : ownerIndex

@@ -70,7 +70,7 @@ extension GrepCoordinator {
             var message = GrepOpenMessage(
                 partitions: partitions, after: after, position: stream.start,
                 query: stream.query(about: partitions))
-            message.allowsStale = attempts.allowsStale && context.supportsAllowsStale(owner)
+            message.allowsStale = attempts.allowsStale
             send(message, as: search, to: owner, until: stream.deadline, &context)
         }
     }

@@ -133,7 +133,7 @@ extension KeyspaceQueryCoordinator {
         _ id: UInt64,
         _ context: inout NodeContext
     ) {
-        let allowsStale = query.attempt.allowsStale && context.supportsAllowsStale(peer)
+        let allowsStale = query.attempt.allowsStale
         if context.send(
             KeyspaceQueryMessage(keysQuery, allowsStale: allowsStale), id, to: peer,
             deadline: query.attempt.deadline)

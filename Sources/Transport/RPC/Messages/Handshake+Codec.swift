@@ -36,33 +36,27 @@ extension HandshakeHello {
 extension HandshakeWelcome {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
-        let hasMemoryFlag = protocolVersion >= ProtocolVersion.clientBatches
-        writer.writeArray(count: hasMemoryFlag ? 7 : 6)
+        writer.writeArray(count: 7)
         writer.write(UInt64(protocolVersion))
         writer.write(cluster)
         writer.write(clusterID)
         writer.write(node)
         writer.write(name)
         writer.write(epoch)
-        if hasMemoryFlag { writer.write(keepsAllInMemory) }
+        writer.write(keepsAllInMemory)
         return writer.bytes
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            let count = try reader.readArrayCount()
-            guard count == 6 || count == 7 else {
-                throw .invalid("a handshake reply with 6 or 7 fields")
+            guard try reader.readArrayCount() == 7 else {
+                throw .invalid("a handshake reply with 7 fields")
             }
             var welcome = HandshakeWelcome(
                 protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
                 clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),
                 name: try reader.readString(), epoch: try reader.readUInt())
-            guard (count == 7) == (welcome.protocolVersion >= ProtocolVersion.clientBatches)
-            else {
-                throw .invalid("a handshake reply whose field count matches its protocol version")
-            }
-            if count == 7 { welcome.keepsAllInMemory = try reader.readBool() }
+            welcome.keepsAllInMemory = try reader.readBool()
             return welcome
         }
     }

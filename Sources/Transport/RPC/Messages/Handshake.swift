@@ -1,20 +1,9 @@
 package import GrepvineDistCore
 
-/// The RPC protocol versions that this build supports, and the version that introduced each
-/// feature.
+/// The RPC protocol versions that this build supports.
 package enum ProtocolVersion {
-    /// The supported versions. Versions 1 and 2 use an incompatible, longer record header.
-    package static let supported: ClosedRange<UInt16> = 3...6
-    /// The first version in which replicas return the values of many keys in one frame and track
-    /// the partitions in which they may have missed writes.
-    package static let batchedValueReads: UInt16 = 4
-    /// The first version in which a node that forwards an atomic command to the key's proposer puts
-    /// a clock no earlier than the send time in the frame header, so that the receiver can compute
-    /// the command's age.
-    package static let timestampedForwarding: UInt16 = 5
-    /// The first version in which a client may batch reads or writes into one frame, and the
-    /// handshake reply states whether the node keeps all values in memory.
-    package static let clientBatches: UInt16 = 6
+    /// The supported versions. Versions before 7 store chunks under other keys.
+    package static let supported: ClosedRange<UInt16> = 7...7
 
     /// Returns the highest version in both ranges, or nil if the ranges do not overlap.
     package static func common(
