@@ -9,10 +9,12 @@ extension Node {
             return
         }
         context.peers.all[index].isConnected = true
+        context.peers.all[index].connectedAt = context.now.instant
         context.peers.all[index].protocolVersion = version
         context.peers.all[index].isDialingBack = false
         context.peers.all[index].health = PeerHealth()
         context.log(.debug, "link-up", ["peer": .text(context.peers.all[index].name)])
+        reporter.sendReport(to: peer, &context, replica)
         clockSync.requestTime(from: peer, &context)
         keyring.sendState(to: peer, &context)
         context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
@@ -49,6 +51,7 @@ extension Node {
         context.peers.all[index].outbox.removeAll()
         guard context.peers.all[index].isConnected else { return }
         context.peers.all[index].isConnected = false
+        context.peers.all[index].isReportCurrent = false
         context.peers.all[index].disconnectedAt = context.now.instant
         formation.stopWaiting(for: peer)
         recovery.removePeer(peer)

@@ -22,6 +22,7 @@ extension Node {
         formation.adopt(new, &context, &replica)
         recovery.adopt(new, &context, &replica)
         formation.updateMetadata(&context, replica)
+        reporter.broadcastIfChanged(&context, replica)
         for peer in context.peers.all where peer.isConnected {
             context.sendTopology(to: peer.id)
             antiEntropy.start(with: peer.id, &context)

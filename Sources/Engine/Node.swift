@@ -48,6 +48,8 @@ package struct Node: ~Copyable {
     var tombstoneGC: TombstoneGC
     /// Compares the wall clocks of the members (design decision 0031).
     var clockSync = ClockSkewMonitor()
+    /// Exchanges settings and progress markers with the peers (design decision 0067).
+    var reporter = MemberReporter()
     /// Keeps the gossip encryption keys in sync across the cluster (rule S6).
     var keyring = KeyringSync()
     /// Forms or joins a cluster and adopts new topologies (rule P5).
@@ -80,12 +82,16 @@ package struct Node: ~Copyable {
         segmentLog: (any WriteAheadLogStorage)? = nil, persisted: PersistedLogContents? = nil
     ) {
         var generator = SeededGenerator(seed: seed)
-        let store = RecordStore(
+        var store = RecordStore(
             configuration: StoreConfiguration(
                 memoryLimit: configuration.limits.maxMemory,
                 evicts: configuration.limits.eviction == .s3fifo, spills: segmentLog != nil,
                 evictionHistorySize: configuration.limits.evictionHistorySize,
                 seed: generator.next()))
+        // Eviction affects the other owners, so it waits until their settings are known.
+        if state.topology.map({ $0.ownersPerPartition > 1 }) ?? !configuration.seeds.isEmpty {
+            store.setEvictionMode(.paused)
+        }
         let timeouts = configuration.timeouts
         formation = ClusterFormation(generator: SeededGenerator(seed: generator.next()))
         recovery = ReplicaRecovery(
@@ -214,7 +220,9 @@ package struct Node: ~Copyable {
             recovery.resume(&context, replica)
         case .flushPersisted(let number, let peer):
             flushes.acknowledge(number, for: peer, &context, &replica)
-        case .metadataChanged: formation.updateMetadata(&context, replica)
+        case .metadataChanged:
+            formation.updateMetadata(&context, replica)
+            reporter.broadcastIfChanged(&context, replica)
         case .message(let message, let envelope): message.deliver(envelope, to: &self)
         case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
         case .read(let order):
@@ -285,7 +293,8 @@ package struct Node: ~Copyable {
         if nextMaintenance <= context.now.instant {
             nextMaintenance = context.now.instant + .milliseconds(100)
             replica.beginMaintenance(context)
-            replica.persistClock(context)
+            replica.persistProgress(&context)
+            reporter.tick(&context, replica)
             indexer.tick(&context, &replica)
             memoryMonitor.check(&context, replica)
             if let larger = formation.admitMemberIfReady(&context, replica) { adopt(larger) }

@@ -37,12 +37,41 @@ extension ClusterTests {
             try await cluster.waitReady()
         }
 
+        private static func awaitSync(_ cluster: ProcessCluster) async throws {
+            let tool = try await ServerProcess.run(
+                ServerProcess.binary, ["await-sync", "--server", "\(cluster.plans[0].address)"])
+            try #require(tool.code == 0, "\(tool.output)")
+        }
+
         /// Runs `grepvine inspect` on a node's data directory.
         private static func inspect(
             _ cluster: ProcessCluster, _ index: Int
         ) async throws -> (code: Int32, output: String) {
             try await ServerProcess.run(
                 ServerProcess.binary, ["inspect", directory(cluster, index)])
+        }
+
+        @Test("a node that starts from an old copy of its directory recovers before it votes")
+        func oldCopy() async throws {
+            try await Self.run("batch") { cluster in
+                let (files, directory) = (FileManager.default, Self.directory(cluster, 2))
+                try #require(try cluster.redis(2).call("SET", "k", "old") == .ok)
+                try await Self.awaitSync(cluster)
+                cluster.kill9(2)
+                try files.copyItem(atPath: directory, toPath: directory + ".copy")
+                try cluster.start(2)
+                try await cluster.waitReady()
+                try #require(try cluster.redis(2).call("SET", "k", "new") == .ok)
+                try await Self.awaitSync(cluster)
+                try #require(!cluster.log(2).contains("old copy"))
+                // The peers restart too, so they must have stored what they saw.
+                try await Self.crashAndRestartAll(cluster) {
+                    try files.removeItem(atPath: directory)
+                    try files.moveItem(atPath: directory + ".copy", toPath: directory)
+                }
+                try #require(cluster.log(2).contains("old copy"), "\(cluster.log(2))")
+                try #require(try cluster.redis(2).call("GET", "k").text == "new")
+            }
         }
 
         @Test(

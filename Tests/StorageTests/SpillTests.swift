@@ -88,6 +88,26 @@ struct SpillTests {
         #expect(seen == count, "a search finds each record once")
     }
 
+    @Test("a store that may not evict spills, and evicts those values once it may (E1)")
+    func suspendedEviction() {
+        var store = RecordStore(
+            configuration: StoreConfiguration(
+                firstSegmentSize: 4096, memoryLimit: Self.limit, evicts: true, seed: 5))
+        store.persist(with: FakeSegmentLog())
+        store.setEvictionMode(.spilling)
+        let count = 3 * Self.limit / 1000
+        for number in 0..<count {
+            #expect(Self.put(number, number + 1, Self.value(number, 1), in: &store) == .accepted)
+        }
+        let kept = store.liveKeys
+        store.setEvictionMode(.evicting)
+        let remaining = store.liveKeys
+        #expect(kept == count && remaining < count / 3)
+        for number in count..<2 * count {
+            #expect(Self.put(number, number + 1, Self.value(number, 1), in: &store) == .accepted)
+        }
+    }
+
     @Test("overwrites, deletes, expiry and compaction behave as in a memory-only store")
     func same() {
         var generator = SeededGenerator(seed: 7)

@@ -116,7 +116,7 @@ extension AtomicCommandCoordinator {
         _ context: inout NodeContext
     ) -> (replies: [CommandReply], hasChanged: Bool) {
         var commandContext = AtomicCommand.Context(
-            now: context.now.wall, maxValueSize: context.limits.maxValueSize, version: version)
+            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version)
         let before = value
         var missingChunks = StoredValue.MissingChunkCollector(value)
         value?.prepare(forCommands: batch.count)

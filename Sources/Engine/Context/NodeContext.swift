@@ -31,6 +31,12 @@ package struct NodeContext: ~Copyable {
     var isSoleOwner = false
     package var gossip: Membership
     package var peers = PeerTable()
+    var progress = ProgressMarkers()
+    /// The limit on values that this node writes or stores for other members' clients: the median
+    /// of the members' limits, so that one member's setting does not decide for all.
+    var clusterMaxValueSize: Int
+    /// The latest connection attempt by a node of another cluster that has the same name.
+    var lastForeignHello: (node: String, at: Instant)?
 
     // Output.
     /// Effects waiting for the runtime to perform them.
@@ -62,6 +68,7 @@ package struct NodeContext: ~Copyable {
         time = ClusterTime(at: now)
         timers = Timers(now: now.instant)
         lastID = firstID
+        clusterMaxValueSize = configuration.limits.maxValueSize
         retryNanoseconds = configuration.timeouts.retry.wholeNanoseconds
         metrics.started = now.wall
     }

@@ -81,6 +81,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Outcome recovery: asks whether a forwarded command was applied before its proposer failed.
     case outcomeQuery = 86
     case outcomeReply = 87
+    /// A node's settings, state and progress marker.
+    case memberReport = 95
 }
 
 extension PeerMessageKind {
@@ -119,6 +121,7 @@ extension PeerMessageKind {
         case .horizonStable: HorizonStableMessage.self
         case .evict: EvictMessage.self
         case .behind: ReplicaBehindMessage.self
+        case .memberReport: MemberReportMessage.self
         case .clock: ClockMessage.self
         case .clockReply: ClockReplyMessage.self
         case .prepare: PaxosPrepareMessage.self

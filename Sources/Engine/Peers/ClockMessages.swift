@@ -6,6 +6,7 @@ struct ClockMessage: EmptyMessage {
     static let kind = PeerMessageKind.clock
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.reporter.sendReport(to: envelope.sender, &node.context, node.replica)
         node.clockSync.onClock(envelope.request, to: envelope.sender, &node.context)
     }
 }

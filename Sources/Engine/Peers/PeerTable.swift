@@ -71,6 +71,12 @@ package struct PeerState {
     var isConnected = false
     /// When the connection was last lost, or when the peer was added if it never connected.
     var disconnectedAt: Instant
+    /// When the connection was last established.
+    var connectedAt = Instant.start
+    /// The peer's latest report, which is kept while the peer is down.
+    var report: MemberReport?
+    /// Whether `report` has arrived since the connection was last lost.
+    var isReportCurrent = false
     /// When the last frame from the peer arrived.
     var lastFrameAt: Instant
     /// Whether the peer has connected and this node is still dialing back. Replies are buffered

@@ -6,6 +6,12 @@ extension LocalReplica {
         context.topology != nil && recoveringCount == 0
     }
 
+    /// Whether the log that this boot started from holds every acknowledged write, as far as the
+    /// node and its peers can tell.
+    func hasIntactLog(_ context: borrowing NodeContext) -> Bool {
+        persistence.isIntact && !context.progress.isOldCopy
+    }
+
     /// Runs the startup steps that were deferred until the cluster time is known. Returns true if
     /// the records loaded from disk were waiting for this and can now be served.
     mutating func endWaitForTime(_ context: borrowing NodeContext) -> Bool {

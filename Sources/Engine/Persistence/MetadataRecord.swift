@@ -14,6 +14,8 @@ enum MetadataRecord: Hashable {
     /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
     /// cluster's clocks ran fast for a while (rule V3).
     case clock(HybridTimestamp)
+    /// The latest progress marker of this node or of another member (rule D2).
+    case progress(ProgressMarker, of: NodeID)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
@@ -36,6 +38,9 @@ enum MetadataRecord: Hashable {
                 bytes.write(transaction.ballot)
             }
             bytes.write(raw: key.bytes)
+        case .progress(let marker, let member):
+            bytes.write(6 as UInt8)
+            bytes.write(marker, of: member)
         case .evictions: bytes.write(4 as UInt8)
         case .clock(let clock):
             bytes.write(5 as UInt8)
@@ -75,6 +80,11 @@ enum MetadataRecord: Hashable {
         case 5:
             guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
             self = .clock(HybridTimestamp(rawValue: clock))
+        case 6:
+            guard let (member, marker) = reader.readMemberMarker(), reader.remaining == 0 else {
+                return nil
+            }
+            self = .progress(marker, of: member)
         default: return nil
         }
     }

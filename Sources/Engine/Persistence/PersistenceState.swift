@@ -73,6 +73,7 @@ extension PersistenceState {
         for record in records.compactMap(MetadataRecord.init(decoding:)) {
             restore(record, loaded.latest, &store, &horizons, &promises, &context)
         }
+        if isIntact { context.progress.trustLog() }
         for entry in horizons.entries {
             _ = store.purge(entry.partition, behind: entry.horizon.stable)
         }
@@ -128,6 +129,9 @@ extension PersistenceState {
             guard isIntact, stored ?? .zero < ballot else { return }
             promises.restore(ballot, key, hash, for: transaction, now: context.now.instant)
         case .clock(let latest): context.clock.advance(latest)
+        case .progress(let marker, let member):
+            let isOwn = member == context.id
+            context.progress.restore(marker, of: member, isOwn: isOwn)
         case .evictions:
             hasLoggedEvictions = true
             store.raiseEvictionFloors(upTo: latest)
@@ -164,9 +168,27 @@ extension PersistenceState {
         }
     }
 
+    /// Appends the clock and the progress markers that have changed to the write-ahead log.
+    mutating func appendProgress(to store: inout RecordStore, _ context: inout NodeContext) {
+        appendClock(to: &store, context)
+        guard let topology = context.topology, topology.ownersPerPartition > 1 else { return }
+        let clock = context.clock.latest
+        if let next = context.progress.next(
+            bootEpoch: context.bootEpoch, clock: clock, isPersistent: store.segmentLog != nil),
+            append(.progress(next, of: context.id), to: &store)
+        {
+            context.progress.advance(to: next, clock: clock)
+        }
+        for (peer, marker) in context.progress.unloggedPeers
+        where append(.progress(marker, of: peer), to: &store) {
+            context.progress.markLogged(peer)
+        }
+    }
+
     /// Appends the highest timestamp seen to the write-ahead log, if it is further ahead of the
     /// wall clock than the skew that a restarted node allows for.
-    mutating func appendClock(to store: inout RecordStore, _ context: borrowing NodeContext) {
+    private mutating func appendClock(to store: inout RecordStore, _ context: borrowing NodeContext)
+    {
         let latest = context.clock.latest
         guard store.segmentLog != nil, latest.wall > loggedClock.wall,
             latest.wall - context.now.wall > VersionClock.tolerance,
@@ -191,10 +213,9 @@ extension PersistenceState {
     func wantsCheckpoint(isComplete: Bool) -> Bool { !resets.isEmpty || wasComplete != isComplete }
 
     /// Whether a checkpoint is urgent: a FLUSHALL reply waits for one, or the one on disk wrongly
-    /// claims that the replica has every write that it acknowledged.
+    /// states whether the replica has every write that it acknowledged.
     func needsCheckpoint(isComplete: Bool) -> Bool {
-        (wasComplete && !isComplete)
-            || flushes.contains { $0.metadataSequence > checkpointSequence }
+        wasComplete != isComplete || flushes.contains { $0.metadataSequence > checkpointSequence }
     }
 
     mutating func takeCheckpoint(
@@ -205,6 +226,9 @@ extension PersistenceState {
         records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
         if hasLoggedEvictions { records.append(.evictions) }
         records.append(.clock(context.clock.latest))
+        records.append(.progress(context.progress.own, of: context.id))
+        records += context.progress.peers.sorted { $0.key < $1.key }
+            .map { .progress($0.value, of: $0.key) }
         loggedClock = context.clock.latest
         (checkpointSequence, wasComplete) = (metadataSequence, isComplete)
         return Checkpoint(

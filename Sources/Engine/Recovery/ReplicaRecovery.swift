@@ -101,6 +101,18 @@ extension ReplicaRecovery {
         context.events.append(.metadataChanged)
     }
 
+    /// Starts recovery because a peer has seen a later state of this node than its log holds.
+    mutating func startForOldCopy(
+        seenBy peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let hint =
+            "the data directory is an old copy; newer records will be recovered from other replicas"
+        let name = context.name(of: peer)
+        context.log(.error, "records-missing", ["seen-by": .text(name), "hint": .text(hint)])
+        replica.startHistoryAfterRestart(context)
+        start(&context, &replica)
+    }
+
     /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
     mutating func adopt(
         _ new: Topology, _ context: inout NodeContext, _ replica: inout LocalReplica

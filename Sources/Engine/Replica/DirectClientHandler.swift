@@ -39,7 +39,7 @@ package struct DirectClientHandler {
         case .write:
             guard
                 let reply = replica.replicaWrite(
-                    body, maxValueSize: context.limits.maxValueSize, isFromClient: true, &context)
+                    body, maxValueSize: context.clusterMaxValueSize, isFromClient: true, &context)
             else {
                 return .invalid
             }
@@ -76,7 +76,7 @@ package struct DirectClientHandler {
         for index in batch.indices {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
-            let fits = record.valueLength <= context.limits.maxValueSize
+            let fits = record.valueLength <= context.clusterMaxValueSize
             let reply: WriteCoordinator.Reply =
                 InternalKey.contains(record.key)
                 ? .refused(.badRequest)

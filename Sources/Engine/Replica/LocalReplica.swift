@@ -385,8 +385,8 @@ extension LocalReplica {
         store.drainUnpersisted(body)
     }
 
-    mutating func persistClock(_ context: borrowing NodeContext) {
-        persistence.appendClock(to: &store, context)
+    mutating func persistProgress(_ context: inout NodeContext) {
+        persistence.appendProgress(to: &store, &context)
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.
@@ -407,7 +407,7 @@ extension LocalReplica {
     /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
     /// history cannot start until the cluster time is known.
     mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
-        if persistence.isIntact { return startHistory(after: persistence.restoredClock) }
+        if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
         persistence.lacksHistory = !context.time.isKnown
         guard context.time.isKnown else {
             return startHistory(after: HybridTimestamp(rawValue: .max))

@@ -46,8 +46,8 @@ struct StoreMaintenance {
         nextSliceAt = isFinished ? .distantFuture : context.now.instant + Self.sliceInterval
     }
 
-    /// Updates the partitions for which this node decides evictions, namely those where it is the
-    /// first reachable owner. Runs every cycle, because reachability changes.
+    /// Updates whether this node may evict, and the partitions for which it decides evictions:
+    /// those where it is the first reachable owner. Runs every cycle, because both change.
     private func updateEvictionPartitions(
         _ store: inout RecordStore, _ context: borrowing NodeContext
     ) {
@@ -62,5 +62,10 @@ struct StoreMaintenance {
         }
         store.configureEviction(
             owned: owned, deciding: deciding, notifiesOwners: topology.ownersPerPartition > 1)
+        switch SettingsComparison(context)?.allowsEviction {
+        case true?: store.setEvictionMode(.evicting)
+        case false? where store.segmentLog != nil: store.setEvictionMode(.spilling)
+        default: store.setEvictionMode(.paused)
+        }
     }
 }

@@ -47,20 +47,23 @@ struct ClusterFormation {
         updateMetadata(&context, replica)
         enoughNodesSince = view == 0 ? nil : enoughNodesSince ?? context.now.instant
         guard view != 0, ids.first == context.id,
-            others.allSatisfy({ $0.metadata.viewDigest == view }), !waitsForSeeds(context)
+            others.allSatisfy({ $0.metadata.viewDigest == view }), !waits(for: others, context)
         else { return nil }
         let members = [context.ownMember] + others.map { Member($0) }
         return form(members.sorted { $0.id < $1.id }, &context)
     }
 
-    /// Whether to delay forming the cluster for seed nodes that do not respond. They get a grace
-    /// period because a node that is left out usually cannot join later.
-    private func waitsForSeeds(_ context: borrowing NodeContext) -> Bool {
+    /// Whether to delay forming the cluster for seed nodes that do not respond, or for the settings
+    /// of the other nodes. They get a grace period because neither the members nor the replication
+    /// factor can usually change later.
+    private func waits(for others: [MemberSnapshot], _ context: borrowing NodeContext) -> Bool {
         guard let since = enoughNodesSince, context.now.instant < since + Self.seedGracePeriod
         else {
             return false
         }
+        let peers = context.peers
         return !context.gossip.unreachableSeeds.isEmpty
+            || others.contains { peers[$0.id]?.report == nil }
     }
 
     /// Admits one more node if the member count is even and below the replication factor. Every key
@@ -102,9 +105,13 @@ struct ClusterFormation {
 
     private mutating func form(_ members: [Member], _ context: inout NodeContext) -> Topology {
         let clusterID = NodeID(high: generator.next(), low: generator.next())
+        // The highest replication factor wins, so that no node gets fewer copies than it asked for.
+        let peers = context.peers
+        let replicas = members.compactMap { peers[$0.id]?.report?.settings.replicas }
+            .reduce(context.configuration.replicas, max)
         let topology = Topology.initial(
             cluster: context.configuration.cluster, clusterID: clusterID, members: members,
-            replicas: context.configuration.replicas)
+            replicas: replicas)
         context.log(
             .info, "cluster-formed",
             [

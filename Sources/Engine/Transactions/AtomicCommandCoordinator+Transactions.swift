@@ -170,7 +170,7 @@ extension AtomicCommandCoordinator {
             isReadOnly: run.transaction.isReadOnly,
             AtomicCommand.Context(
                 now: context.now.wall, microseconds: microseconds(at: context.now.wall),
-                maxValueSize: context.limits.maxValueSize))
+                maxValueSize: context.clusterMaxValueSize))
         transactionContext.receivers = run.receivers.byChannel
         var assumed: [Key] = []
         let engine = context.configuration.scriptEngine?.interpreter

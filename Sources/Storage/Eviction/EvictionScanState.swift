@@ -32,6 +32,7 @@ struct EvictionScanState {
     var debt = 0
     /// The segment bytes scanned since memory use rose above the hard threshold.
     var urgentBytes = 0
+    var mode: EvictionMode
     var counts = EvictionCounts()
     var history: EvictionHistory
     /// Whether this node makes the eviction decisions for a partition, indexed by partition number.
@@ -50,6 +51,7 @@ struct EvictionScanState {
     static let maxNoticeBytes = 256 << 10
 
     init(_ configuration: StoreConfiguration) {
+        mode = configuration.spills ? .spilling : .evicting
         let entries = configuration.evictionHistorySize.map { $0 * Partition.count }
         history = EvictionHistory(
             capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 512,

@@ -44,13 +44,14 @@ extension RecordStore {
 
     @discardableResult
     private mutating func evict(_ budget: Int, for size: Int) -> Int {
+        guard evictor.mode != .paused else { return 0 }
         var scanned = 0
         while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
         {
             if scanned == 0, totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
             guard evictionVictim != 0 || chooseVictim() else { break }
             let isUrgent = isAbove(evictionThresholds.hard, with: size)
-            guard configuration.spills else {
+            guard evictor.mode == .spilling else {
                 let groupBytes = evictGroup(force: isUrgent)
                 evictor.urgentBytes = isUrgent ? evictor.urgentBytes + groupBytes : 0
                 scanned += groupBytes
@@ -70,11 +71,12 @@ extension RecordStore {
     }
 
     private mutating func chooseVictim() -> Bool {
-        guard let victim = segments.nextToEvict() else { return false }
+        let isSpilling = evictor.mode == .spilling
+        guard let victim = segments.nextToEvict(isSpilling: isSpilling) else { return false }
         (evictor.victim, evictor.position) = (victim, 0)
         // Stop compacting a segment that is about to be spilled to disk: the index will point at
         // in-memory stubs instead of its records.
-        if configuration.spills, victim == compactor.victim { compactor.victim = 0 }
+        if isSpilling, victim == compactor.victim { compactor.victim = 0 }
         evictor.serial = segments.states[victim].serial
         return true
     }
@@ -241,12 +243,12 @@ extension SegmentTable {
     /// Returns the next segment to scan for eviction: the oldest sealed one of the `new` queue if
     /// that queue holds over 10% of the live bytes, otherwise of `main`. Falls back to the other
     /// queue; nil if there is no candidate.
-    fileprivate func nextToEvict() -> Int? {
+    fileprivate func nextToEvict(isSpilling: Bool) -> Int? {
         var newBytes = 0
         var oldest: (new: Int?, main: Int?)
         for number in states.indices
         where states[number].holdsFullRecords && !states[number].isCold
-            && states[number].queue != .unspillable
+            && !(isSpilling && states[number].queue == .unspillable)
         {
             let state = states[number]
             if state.queue == .new { newBytes += state.tail - state.deadBytes }

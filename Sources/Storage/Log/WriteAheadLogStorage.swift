@@ -178,7 +178,7 @@ extension RecordStore {
         var outcome = SegmentRestoreResult()
         outcome.corrupt = persisted.corrupt
         outcome.tornBytes = persisted.tornBytes
-        guard !persisted.isCold || configuration.spills else {
+        guard !persisted.isCold || evictor.mode != .evicting else {
             evictSegment(persisted, dead, &outcome)
             return outcome
         }
