@@ -50,6 +50,15 @@ struct ReadinessTests {
         #expect(test.notReadyReason?.contains("missing n2") == true)
     }
 
+    @Test("a member is not ready while most partitions lack a quorum")
+    func twoReplicas() throws {
+        let test = try Self.member(of: 3, bootEpoch: 7, replicas: 2)
+        test.node.handle(.linkUp(Self.id(2)), at: test.now)
+        #expect(test.notReadyReason?.hasSuffix("partitions at quorum; missing n3") == true)
+        test.node.handle(.linkUp(Self.id(3)), at: test.now)
+        #expect(test.notReadyReason == nil)
+    }
+
     @Test(
         "recovery warns of data loss if all other owners restarted too (R5)",
         arguments: [true, false])
@@ -87,7 +96,9 @@ struct ReadinessTests {
     }
 
     /// Returns a node that has adopted a topology of `count` members, all listed with `bootEpoch`.
-    private static func member(of count: Int, bootEpoch: UInt64) throws -> TestNode {
+    private static func member(of count: Int, bootEpoch: UInt64, replicas: Int = 3) throws
+        -> TestNode
+    {
         let test = TestNode { $0.seeds = [seed] }
         let members = (1...count).map { number in
             Member(
@@ -95,7 +106,8 @@ struct ReadinessTests {
                 address: Address(host: "10.0.0.\(number)", port: 7946), bootEpoch: bootEpoch)
         }
         let topology = Topology.initial(
-            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members, replicas: 3)
+            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), members: members,
+            replicas: replicas)
         test.learnTime()
         test.node.adopt(topology)
         try #require(test.topology == topology)

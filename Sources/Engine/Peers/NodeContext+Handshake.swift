@@ -19,6 +19,11 @@ extension NodeContext {
     ) -> Result<HandshakeWelcome, HandshakeError> {
         if let rejection = rejection(of: hello) {
             metrics.handshakesRejected += 1
+            if hello.role == .node, hello.cluster == configuration.cluster,
+                rejection.failure.code == .wrongCluster
+            {
+                lastForeignHello = (hello.name, now.instant)
+            }
             log(
                 .warning, "handshake-rejected",
                 [

@@ -82,14 +82,35 @@ extension Node {
     package var health: NodeHealth {
         var health = NodeHealth()
         let behind = replica.partitions.behindCount
-        health.problem =
+        let condition =
             notReadyReason.map { "not ready: \($0)" } ?? problem ?? connectivityWarning
             ?? (behind > 0 ? "catching up: \(behind) partitions may be missing writes" : nil)
+        health.problem = secondClusterWarning ?? SettingsComparison(context)?.problem ?? condition
         health.keys = replica.store.liveKeys
         health.memory = replica.store.usedBytes
         health.memoryLimit = replica.store.maxUsedBytes
         health.evicts = context.limits.eviction != .noeviction
         return health
+    }
+
+    /// A warning about nodes of another cluster with the same name that are alive according to
+    /// gossip or have tried to connect in the last ten seconds; nil if there are none.
+    private var secondClusterWarning: String? {
+        guard let topology = context.topology else { return nil }
+        var names = context.gossip.members.filter {
+            $0.liveness == .alive && $0.metadataVersion > 0
+                && ![NodeID.none, topology.clusterID].contains($0.metadata.clusterID)
+        }.map(\.name)
+        if names.isEmpty, let hello = context.lastForeignHello,
+            context.now.instant < hello.at + .seconds(10)
+        {
+            names = [hello.node]
+        }
+        guard !names.isEmpty else { return nil }
+        return
+            "a second cluster named \(topology.cluster) runs on \(names.shortList), with separate"
+            + " data; restart the nodes of the unwanted one with --seeds, without --expect and with"
+            + " an empty data directory"
     }
 
     /// A warning about members that gossip reports as alive, but that this node has not heard from
@@ -123,7 +144,24 @@ extension Node {
         if replica.recoveringCount > 0 {
             return "recovering \(replica.recoveringCount) partitions from their other owners"
         }
-        return quorumLossReason
+        return quorumLossReason ?? partitionLossReason
+    }
+
+    /// Describes the loss of most keys, which a single failure causes with two replicas; nil if at
+    /// least half of the partitions have enough reachable owners for the default read level.
+    private var partitionLossReason: String? {
+        guard let topology = context.topology else { return nil }
+        let reachable = topology.members.map { context.isReachable($0.id) }
+        guard reachable.contains(false) else { return nil }
+        let level = context.configuration.readConsistency
+        let needed = level.repliesNeeded(of: topology.ownersPerPartition)
+        let lost = Partition.all.count { partition in
+            topology.ownerIndexes(of: partition).count { reachable[Int($0)] } < needed
+        }
+        guard lost * 2 > Partition.count else { return nil }
+        let missing = zip(topology.members, reachable).filter { !$1 }.map(\.0.name)
+        return "cannot read \(lost) of the \(Partition.count) partitions at \(level.rawValue);"
+            + " missing \(missing.shortList)"
     }
 
     /// Describes the loss of quorum; nil if this node reaches a majority of the nodes that own its
