@@ -149,6 +149,36 @@ struct ClusterViewTests {
         #expect(after.contains(" 10.0.0.33:9003@7946 master - "), "\(after)")
     }
 
+    @Test("an owner redirects to the master, and serves the key while the master is down")
+    func oldSlotMap() {
+        let cluster = ClusterModeFixture()
+        #expect(cluster.client.call("CONSISTENCY", "ONE") == "+OK\r\n")
+        for command in [["GET", "foo"], ["SET", "foo", "v"], ["INCR", "foo"]] {
+            let reply = cluster.client.send(TestRedisClient.command(command))
+            #expect(reply == "-MOVED 12182 10.0.0.3:7003\r\n")
+        }
+        cluster.stop(2)
+        #expect(!cluster.client.call("GET", "foo").hasPrefix("-MOVED"))
+    }
+
+    @Test("a returning member is no master until it reports that it is in sync")
+    func returning() throws {
+        let cluster = ClusterModeFixture()
+        let (test, peer) = (cluster.test, ClusterModeFixture.ids[2])
+        cluster.stop(2)
+        test.node.handle(.linkUp(peer), at: test.now)
+        #expect(try cluster.slots().masters[7003] == nil)
+        for isInSync in [false, true] {
+            let report = MemberReport(
+                settings: MemberSettings(NodeConfiguration()), isInSync: isInSync,
+                knowsNonEvictingMember: true, marker: ProgressMarker())
+            _ = test.change {
+                $0.reporter.handle(MemberReportMessage(report), from: peer, &$0.context)
+            }
+            #expect(try (cluster.slots().masters[7003] != nil) == isInSync)
+        }
+    }
+
     @Test("CLUSTER INFO reports failure without a quorum, even if one owner is up")
     func noQuorum() throws {
         let cluster = ClusterModeFixture()

@@ -20,13 +20,17 @@ struct PartitionOwnerLookup {
     /// `ownerCount` entries per partition, in partition order.
     private let owners: [Owner]
     private let owned: PartitionSet
+    private let preferred: PartitionSet
 
-    init() { (ownerCount, owners, owned) = (0, [], PartitionSet()) }
+    init() { (ownerCount, owners, owned, preferred) = (0, [], PartitionSet(), PartitionSet()) }
 
     init(_ topology: Topology, own: NodeID, _ peers: PeerTable) {
         ownerCount = topology.ownersPerPartition
         owned = PartitionSet(topology.partitions(ownedBy: own))
         let ids = topology.members.map(\.id)
+        preferred = PartitionSet(
+            Partition.all.filter { topology.ownerIndexes(of: $0).first.map { ids[Int($0)] } == own }
+        )
         let positions = ids.map { peers.position(of: $0).flatMap { Int16(exactly: $0) } ?? -1 }
         let successor = ids.firstIndex { $0 > own } ?? 0
         let rotatedOrder = ids.indices.map { ($0 + ids.count - successor) % ids.count }
@@ -48,6 +52,9 @@ struct PartitionOwnerLookup {
     }
 
     func isLocallyOwned(_ partition: Partition) -> Bool { owned.contains(partition) }
+
+    /// Whether this node is first in the partition's preference list.
+    func isPreferredOwner(of partition: Partition) -> Bool { preferred.contains(partition) }
 
     /// Returns a peer's position in the partition's preference list, or nil if it is not an owner.
     @inline(__always)

@@ -27,15 +27,36 @@ extension NodeContext {
         return best?.id
     }
 
+    /// The node to which a Redis Cluster client must send its commands for a partition; nil if this
+    /// node serves them.
+    ///
+    /// An owner redirects to the master, so that clients with an old slot map renew it. It does so
+    /// only if the master precedes it among the owners, which rules out a cycle of redirections
+    /// between nodes that disagree.
+    package func redirectionTarget(for partition: Partition, _ replica: borrowing LocalReplica)
+        -> NodeID?
+    {
+        guard !routes.isPreferredOwner(of: partition), let master = master(of: partition, replica)
+        else { return nil }
+        let first = topology?.owners(of: partition).first { $0 == master || $0 == id }
+        return first == id ? nil : master
+    }
+
     /// Returns a member's availability. A peer without a Redis port counts as unavailable.
     package func availability(of member: NodeID, _ replica: borrowing LocalReplica)
         -> MemberAvailability
     {
-        if member == id { return replica.recoveringCount == 0 ? .inSync : .recovering }
-        guard isReachable(member), let seen = gossip.member(member),
+        if member == id { return replica.isInSync ? .inSync : .recovering }
+        guard let peer = peers[member], peer.isReachable, let seen = gossip.member(member),
             seen.metadataVersion == 0 || seen.metadata.respPort > 0
         else { return .unavailable }
-        return seen.metadata.recovering == 0 ? .inSync : .recovering
+        if peer.isReportCurrent, let report = peer.report {
+            return report.isInSync ? .inSync : .recovering
+        }
+        // Gossip may still describe the peer's previous boot. It decides only for a peer that sends
+        // no report, because it runs an older version.
+        let awaitsReport = now.instant < peer.connectedAt + .seconds(1)
+        return !awaitsReport && seen.metadata.recovering == 0 ? .inSync : .recovering
     }
 
     /// A member's current address and Redis port, which may differ from those recorded in the

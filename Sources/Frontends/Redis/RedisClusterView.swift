@@ -5,8 +5,8 @@ import GrepvineGossip
 /// The topology as presented to Redis Cluster clients. Each partition's master is the first of its
 /// owners that can serve requests now.
 ///
-/// Every node is reported as a master and none as a replica, although any owner accepts requests:
-/// these clients assume one role per node and write only to masters.
+/// Every node is reported as a master and none as a replica, because these clients assume one role
+/// per node and write only to masters.
 struct RedisClusterView {
     /// A contiguous range of slots with the same master.
     struct MasterRange {

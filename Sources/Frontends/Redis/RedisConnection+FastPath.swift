@@ -65,6 +65,7 @@ extension RedisConnection {
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
     private func get(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool {
         let key = decoder[parsed.command, 1]
+        guard !node.redirects(parsed.partition) else { return false }
         switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)

@@ -16,10 +16,11 @@ enum ClusterCommands {
     /// Connection modes of Redis Cluster, which have no effect here.
     static let modeSpecs: [RESPCommandSpec] = [
         RESPCommandSpec(
-            "readonly", 1, "cluster", "Has no effect, because every replica serves reads.", noOp),
+            "readonly", 1, "cluster", "Has no effect, because no node is listed as a replica.", noOp
+        ),
         RESPCommandSpec(
             "readwrite", 1, "cluster",
-            "Has no effect, because every replica serves reads and writes.", noOp),
+            "Has no effect, because no node is listed as a replica.", noOp),
         RESPCommandSpec(
             "asking", 1, "cluster",
             "Has no effect; accepted for compatibility with Redis Cluster clients.", noOp),
@@ -39,8 +40,8 @@ enum ClusterCommands {
         client.reply(&output) { $0.appendOK() }
     }
 
-    /// Returns the error that redirects a command in cluster mode: MOVED if this node does not own
-    /// the key, CROSSSLOT if the keys span slots. Returns nil if the command can run here.
+    /// Returns the error that redirects a command in cluster mode: MOVED if another node is the
+    /// key's master, CROSSSLOT if the keys span slots. Returns nil if the command can run here.
     static func redirection(
         _ spec: RESPCommandSpec, _ arguments: RESPArguments, _ node: borrowing Node
     ) -> String? {
@@ -53,10 +54,8 @@ enum ClusterCommands {
             return "CROSSSLOT Keys in request don't hash to the same slot"
         }
         // If no owner is reachable, the command runs on this node, which reports the failure.
-        guard !topology.isOwner(node.id, of: slot.partition),
-            let owner = node.context.master(of: slot.partition, node.replica).flatMap({
-                topology.member($0)
-            })
+        guard let target = node.context.redirectionTarget(for: slot.partition, node.replica),
+            let owner = topology.member(target)
         else { return nil }
         let endpoint = node.context.endpoint(of: owner)
         return "MOVED \(slot.number) \(endpoint.address.host):\(endpoint.respPort)"
@@ -213,9 +212,10 @@ extension NodeID {
 }
 
 extension Node {
-    /// Returns true if requests for `partition` get a MOVED redirection: the node is in cluster
-    /// mode and is not an owner.
+    /// Returns true if requests for `partition` get a MOVED redirection.
+    @inline(__always)
     func redirects(_ partition: Partition) -> Bool {
-        context.configuration.respMode == .cluster && !context.isOwner(of: partition)
+        context.configuration.respMode == .cluster
+            && context.redirectionTarget(for: partition, replica) != nil
     }
 }
