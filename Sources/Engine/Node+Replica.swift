@@ -92,6 +92,11 @@ extension Node {
             || replica.persistence.wantsCheckpoint(isComplete: replica.isComplete(context))
     }
 
+    /// Compacts until a log file can be deleted, if at least `minDeadBytes` can be reclaimed.
+    package mutating func compactForLogSpace(minDeadBytes: Int) {
+        replica.compactForLogSpace(minDeadBytes: minDeadBytes)
+    }
+
     /// Whether a checkpoint must be written before anything is sent.
     package var needsCheckpoint: Bool {
         replica.persistence.needsCheckpoint(isComplete: replica.isComplete(context))

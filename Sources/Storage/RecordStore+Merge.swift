@@ -17,7 +17,7 @@ extension RecordStore {
             RecordWriter.Source(
                 key: key, version: version, kind: kind, expiry: expiry, contentType: contentType,
                 partition: hash.partition, value: value),
-            hash, expected, isCopy: false)
+            hash, expected, isCopy: false, .ordinary)
     }
 
     /// Stores a validated, encoded record if its version is higher than the stored one. `isCopy`
@@ -25,15 +25,16 @@ extension RecordStore {
     /// than an evicted version of the key, because all owners must have it.
     package mutating func merge(
         _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
-        isCopy: Bool = false
+        isCopy: Bool = false, admission: WriteAdmission = .ordinary
     ) -> MergeOutcome {
         var source = RecordWriter.Source(record)
         if !record.isStub { source.stored = record.start }
-        return merge(source, hash, expected, isCopy: isCopy)
+        return merge(source, hash, expected, isCopy: isCopy, admission)
     }
 
     private mutating func merge(
-        _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: Version?, isCopy: Bool
+        _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: Version?, isCopy: Bool,
+        _ admission: WriteAdmission
     ) -> MergeOutcome {
         if configuration.evictsOrSpills { evictInProportion(to: source.size) }
         let slot = index.slot(of: source.key, hash, segments.bases)
@@ -58,17 +59,19 @@ extension RecordStore {
         if mayHaveBeenEvicted, let limit = evictionLimit(source, hash, isCopy: isCopy) {
             return .evicted(limit)
         }
-        if keyspaceEvents.filter > .none, !isCopy {
-            recordKeyspaceEvents(of: source, replacing: stored)
-        }
+        let raisesEvents = keyspaceEvents.filter > .none && !isCopy
         let size = source.size
-        if let slot, let stored, overwrite(slot, stored, with: source, size) {
+        if let slot, let stored, canOverwrite(slot, stored, with: source, size) {
+            if raisesEvents { recordKeyspaceEvents(of: source, replacing: stored) }
+            overwrite(slot, stored, with: source)
             if mayHaveBeenEvicted, source.kind == .value { clearEviction(of: source.key, hash) }
             expiryScan.appended += size
             return .accepted
         }
-        guard checkCapacity(for: source, size, replacing: stored) else { return .overloaded }
-        guard let address = segments.append(size) else { return .overloaded }
+        guard let address = allocate(for: source, replacing: stored, admission) else {
+            return .overloaded
+        }
+        if raisesEvents { recordKeyspaceEvents(of: source, replacing: stored) }
         write(source, hash, at: address, replacing: stored, in: slot)
         if mayHaveBeenEvicted, source.kind == .value {
             clearEviction(of: source.key, hash)
@@ -94,15 +97,24 @@ extension RecordStore {
         }
     }
 
-    /// Returns whether the record fits under the memory limit. If not, counts the rejection and
-    /// compacts so that the next write may succeed.
-    private mutating func checkCapacity(
-        for source: RecordWriter.Source, _ size: Int, replacing stored: RecordView?
-    ) -> Bool {
-        if admits(size, replacing: stored, isTombstone: source.kind == .tombstone) { return true }
-        compactUnderPressure(for: size)
-        rejectedMerges += 1
-        return false
+    /// Allocates space for a record, or returns nil if memory or the log is full. At the memory
+    /// limit it counts the rejection and compacts, so that the next write may succeed.
+    @inline(__always)
+    private mutating func allocate(
+        for source: RecordWriter.Source, replacing stored: RecordView?, _ admission: WriteAdmission
+    ) -> RecordAddress? {
+        let (size, old) = (source.size, stored?.footprint ?? 0)
+        let admission = source.admission(requested: admission, replacing: stored)
+        guard
+            admits(size, freeing: old, isTombstone: source.kind == .tombstone)
+                || reserveAdmits(size, freeing: old, admission)
+        else {
+            compactUnderPressure(for: size)
+            rejectedMerges += 1
+            return nil
+        }
+        return segments.append(
+            size, mayUseReserve: admission != .ordinary && mayUseLogReserve(admission))
     }
 
     /// Removes a key without leaving a tombstone if its record still has this version, for example
@@ -210,6 +222,15 @@ extension RecordStore {
 }
 
 extension RecordWriter.Source {
+    /// Corrects the admission that a writer requested by what this replica stores. Deleting a value
+    /// is always a removal. Rewriting a value that this replica lacks adds data here.
+    @inline(__always)
+    func admission(requested: WriteAdmission, replacing stored: RecordView?) -> WriteAdmission {
+        if kind == .tombstone { return stored?.isTombstone == false ? .removal : requested }
+        guard requested == .removal else { return requested }
+        return stored?.isTombstone == false || contentType.isHidden ? .removal : .repair
+    }
+
     /// Returns whether both records are plain byte values of equal size without expiry, so that
     /// replacing one with the other changes no counter.
     @inline(__always)

@@ -12,7 +12,9 @@ extension RecordStore {
 
     /// Stores the records, which must have distinct keys, if each is newer than the stored version
     /// of its key and there is space for all. With any outcome but `accepted`, none was stored.
-    package mutating func merge(batch records: [Record]) -> MergeOutcome {
+    package mutating func merge(
+        batch records: [Record], admission: WriteAdmission = .ordinary
+    ) -> MergeOutcome {
         let size = Self.size(ofBatch: records)
         precondition(size <= Self.maxBatchSize, "a batch of \(size) bytes fits into no segment")
         if configuration.evictsOrSpills { evictInProportion(to: size) }
@@ -29,13 +31,16 @@ extension RecordStore {
             replaced += stored?.footprint ?? 0
         }
         let isDelete = records.allSatisfy { $0.kind == .tombstone }
-        guard admits(size, freeing: replaced, isTombstone: isDelete) else {
+        guard
+            admits(size, freeing: replaced, isTombstone: isDelete)
+                || reserveAdmits(size, freeing: replaced, admission)
+        else {
             rejectedMerges += 1
             return .overloaded
         }
         // One allocation reserves the memory and the log space of all records. Compaction and
         // eviction must not scan that space before it is filled.
-        guard var address = allocateBatch(of: size) else { return .overloaded }
+        guard var address = allocateBatch(of: size, admission) else { return .overloaded }
         for record in records {
             address = record.withSource { write($0, inBatchAt: address) }
         }
@@ -46,10 +51,13 @@ extension RecordStore {
 
     /// Allocates space for `size` bytes of records. In a persistent store a `BatchHeader` precedes
     /// them.
-    private mutating func allocateBatch(of size: Int) -> RecordAddress? {
+    private mutating func allocateBatch(of size: Int, _ admission: WriteAdmission) -> RecordAddress?
+    {
         guard segmentLog != nil else { return segments.append(size) }
+        let mayUseReserve = mayUseLogReserve(admission)
         return BatchHeader.record(forBatchOf: size).withSource { header in
-            guard let address = segments.append(header.size + size) else { return nil }
+            guard let address = segments.append(header.size + size, mayUseReserve: mayUseReserve)
+            else { return nil }
             RecordWriter.write(header, at: segments.bases.pointer(address))
             markDead(address, header.size)
             return RecordAddress(segment: address.segment, offset: address.offset + header.size)

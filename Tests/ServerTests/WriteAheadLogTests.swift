@@ -35,6 +35,20 @@ struct WriteAheadLogTests {
         }
     }
 
+    @Test("a log file from the reserve shrinks the reserve, until it is refilled")
+    func reserve() throws {
+        try Self.withDirectory { directory in
+            let wal = try WriteAheadLog(directory: directory, owner: Self.owner, policy: .always)
+            let segment = try #require(MemorySegment(bytes: 1 << 20))
+            func size() -> Int { DiskReserve(directory: wal.directory).size }
+            #expect(wal.begin(1, segment))
+            let complete = size()
+            #expect(complete > 3 << 20)
+            #expect(wal.beginFromReserve(2, segment) && size() <= complete - 1 << 20)
+            #expect(wal.refillReserve() && size() == complete)
+        }
+    }
+
     /// A fault in a directory whose checkpoint names file 1, and whose files 2 and 4 are newer.
     enum Fault: CaseIterable {
         case nothing, newestRemoved, newestEmptied, middleRemoved, oldestEmptied

@@ -20,6 +20,13 @@ struct PersistenceTests {
 
         var isOutOfSpace: Bool { false }
 
+        func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
+            files[serial] = []
+            return true
+        }
+
+        func refillReserve() -> Bool { !isFull }
+
         func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool {
             files[serial]?.replaceSubrange(offset..<offset + bytes.count, with: bytes)
             return files[serial] != nil
@@ -259,6 +266,26 @@ struct PersistenceTests {
             #expect(contents.count >= count / (intact.count / 10 + 8) - 1)
             #expect(outcomes[0].corrupt.isEmpty)
         }
+    }
+
+    @Test("on a full disk only deletes use the reserve, and compaction then frees a file")
+    func reserve() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        var count = 0
+        while Self.put(count, 1, "value", in: &store) == .accepted {
+            count += 1
+            log.isFull = count >= 500
+        }
+        for number in stride(from: 0, to: count, by: 5) {
+            #expect(Self.put(number, 2, nil, in: &store) == .accepted)
+        }
+        #expect(Self.put(count, 1, "value", in: &store) == .overloaded)
+        #expect(store.takeFreed().isEmpty)
+        store.compactForLogSpace(minDeadBytes: 1)
+        #expect(store.takeFreed().count == 1)
+        log.isFull = false
+        #expect(Self.put(count, 1, "value", in: &store) == .accepted)
     }
 
     @Test("writes are rejected while the disk is full, and stored records are unaffected")

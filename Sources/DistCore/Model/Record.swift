@@ -3,6 +3,16 @@ package enum RecordKind: Sendable {
     case value, tombstone
 }
 
+/// How much of a full replica's reserved memory and disk space a write may use (decision 0065).
+package enum WriteAdmission: UInt8, Sendable {
+    /// None of it.
+    case ordinary
+    /// A part of it. The write completes one that other replicas have already accepted.
+    case repair
+    /// All of it. The write belongs to a command that does not add data.
+    case removal
+}
+
 /// A one-byte tag, stored with each value, that describes its format: `bytes`, `text` or `json`.
 /// Other raw values are used internally, for example for Redis collections.
 public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {

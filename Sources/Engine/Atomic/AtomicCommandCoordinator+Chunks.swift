@@ -117,14 +117,17 @@ extension AtomicCommandCoordinator {
         var records = context.records(of: key, value, under: ballot)
         let mainRecord = records.removeLast()
         queues[key]?.round?.chunks.dropped = mainRecord.chunksDropped(from: old)
+        let admission = queues[key]?.round?.admission ?? .ordinary
         guard !records.isEmpty else {
             return context.write(
                 mainRecord, for: .atomic(key), isSingleRecord: true,
-                replies: queues[key]?.round?.forwardedReplies ?? [])
+                replies: queues[key]?.round?.forwardedReplies ?? [], admission: admission)
         }
         queues[key]?.round?.chunks.mainRecord = mainRecord
         queues[key]?.round?.chunks.outstanding = records.count
-        for chunk in records { context.write(chunk, for: .chunk(chunk.key, ballot)) }
+        for chunk in records {
+            context.write(chunk, for: .chunk(chunk.key, ballot), admission: admission)
+        }
     }
 
     mutating func handleChunkWrite(
@@ -149,7 +152,8 @@ extension AtomicCommandCoordinator {
             return finishRound(collection, .failure(failure), &context, &replica)
         }
         context.write(
-            record, for: .atomic(collection), isSingleRecord: true, replies: round.forwardedReplies)
+            record, for: .atomic(collection), isSingleRecord: true, replies: round.forwardedReplies,
+            admission: round.admission)
     }
 
     /// Deletes chunks that their collection no longer references, except those that are pinned.
@@ -157,7 +161,7 @@ extension AtomicCommandCoordinator {
         for name in names where !pinnedChunks.contains(name, of: collection) {
             let chunk = InternalKey.chunk(name, of: collection)
             let ballot = context.clock.nextBallot(at: context.now.wall)
-            context.write(Record(chunk, nil, ballot), for: .cleanup)
+            context.write(Record(chunk, nil, ballot), for: .cleanup, admission: .removal)
         }
     }
 }

@@ -67,7 +67,7 @@ extension AtomicCommandCoordinator {
         on key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let queue = queues[key], queue.round == nil, !queue.isBackingOff else { return }
-        let next = queue.waiting.prefix(CommandQueue.maxBatchSize)
+        let next = queue.nextBatch(isShortOfSpace: replica.store.isShortOfSpace)
         queues[key]?.waiting.removeFirst(next.count)
         var batch: [QueuedCommand] = []
         for queued in next {
@@ -200,6 +200,7 @@ extension AtomicCommandCoordinator {
             releasePromise(ballot, on: key, &context, &replica)
             return requeueRound(key)
         }
+        queues[key]?.round?.admission = WriteAdmission(of: round.batch, from: before, to: value)
         write(value, replacing: before, on: key, under: ballot, &context)
     }
 
@@ -250,6 +251,7 @@ extension AtomicCommandCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard let round = queues[key]?.round else { return }
+        if queues[key]?.shouldSplitRound(after: response) == true { return requeueRound(key) }
         context.metrics.atomicCommands += UInt64(round.batch.count)
         for (index, queued) in round.batch.enumerated() {
             var response = response

@@ -134,6 +134,7 @@ struct CommandQueue {
         let ballot: Version?
         var replies: [CommandReply] = []
         var chunks = PaxosRoundChunkState()
+        var admission = WriteAdmission.ordinary
         var deadline: Instant { batch.map(\.deadline).max() ?? .start }
     }
 
@@ -151,6 +152,8 @@ struct CommandQueue {
     /// Number of consecutive rounds that were preempted; it determines the backoff.
     var conflicts = 0
     var isBackingOff = false
+    /// Whether a round was rejected for lack of space on the replicas.
+    var wasOutOfSpace = false
 }
 
 /// An atomic command that was forwarded to its proposer and awaits a reply.

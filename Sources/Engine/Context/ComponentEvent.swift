@@ -84,7 +84,7 @@ extension NodeContext {
     ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
-        replies: [UInt8] = []
+        replies: [UInt8] = [], admission: WriteAdmission = .ordinary
     ) {
         let partition = Partition(of: record.key)
         let owners = topology?.owners(of: partition) ?? []
@@ -97,6 +97,7 @@ extension NodeContext {
                 PendingWrite(
                     coordinator: coordinator, record: record.encoded(), partition: partition,
                     purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
-                    startedAt: now.instant, ballot: record.version, forwardedReplies: replies)))
+                    startedAt: now.instant, ballot: record.version, forwardedReplies: replies,
+                    admission: admission)))
     }
 }

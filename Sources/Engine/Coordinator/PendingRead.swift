@@ -69,6 +69,7 @@ struct Mutation {
     var contentType = ContentType.bytes
     var value: [UInt8] = []
     var versionChoice = VersionChoice.now
+    var admission = WriteAdmission.ordinary
 
     /// How the version of a write is chosen.
     enum VersionChoice: Hashable {

@@ -47,11 +47,15 @@ struct PendingWrite {
     /// The encoded replies to the forwarded commands that produced the record, for the replicas'
     /// `ReplyCache` (rule C6).
     var forwardedReplies: [UInt8] = []
+    var admission = WriteAdmission.ordinary
 }
 
 extension PendingWrite {
     /// Whether the write is a read repair, which copies an existing record to a stale replica.
     var isRepair: Bool { if case .readRepair = purpose { true } else { false } }
+
+    /// The highest stored version that the write may replace; nil for no condition.
+    var expected: Version? { isRepair ? coordinator.version : nil }
 
     fileprivate var awaitedBytes: Int { hasReplied ? 0 : record.count }
 }

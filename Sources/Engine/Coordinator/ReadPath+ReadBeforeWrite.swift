@@ -49,7 +49,7 @@ extension ReadPath {
         }
         var mutation = Mutation(
             key: read.key, contentType: record.contentType, value: record.value,
-            versionChoice: .successorOf(record.version))
+            versionChoice: .successorOf(record.version), admission: .removal)
         switch change.expiration {
         case .never: break
         case .keep: mutation.expiry = record.expiry

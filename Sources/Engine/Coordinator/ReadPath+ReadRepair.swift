@@ -50,7 +50,7 @@ extension ReadPath {
                     purpose: .readRepair(repair),
                     deadline: context.now.instant + context.timeouts.operation,
                     startedAt: context.now.instant,
-                    hasFreshVersion: false, ballot: ballot)))
+                    hasFreshVersion: false, ballot: ballot, admission: .repair)))
     }
 
     /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.

@@ -56,7 +56,8 @@ struct WritePath: ~Copyable {
             PendingWrite(
                 coordinator: coordinator, record: record, partition: partition,
                 ttl: hasFreshVersion ? mutation.ttl : nil, purpose: purpose, deadline: deadline,
-                startedAt: context.now.instant, hasFreshVersion: hasFreshVersion),
+                startedAt: context.now.instant, hasFreshVersion: hasFreshVersion,
+                admission: mutation.admission),
             &context, &replica)
     }
 
@@ -131,9 +132,9 @@ struct WritePath: ~Copyable {
         _ replica: inout LocalReplica
     ) {
         guard let write = generalPath[id] else { return }
-        let expected = write.isRepair ? write.coordinator.version : nil
         let hasRemoteTargets = owners.count > 1 || owners.first != context.id
-        let message = WriteMessage(expected: expected, ballot: write.ballot)
+        var message = WriteMessage(expected: write.expected, ballot: write.ballot)
+        message.admission = write.admission
         let body =
             hasRemoteTargets
             ? message.encoded(with: write.record, replies: write.forwardedReplies) : []
@@ -147,8 +148,7 @@ struct WritePath: ~Copyable {
             if !isSent, isFirst { replies.append((owner, .unreachable)) }
         }
         if owners.contains(context.id), !write.coordinator.isLocalWriteDeferred {
-            let reply = replica.merge(
-                write.record, expected: expected, ballot: write.ballot, &context)
+            let reply = replica.merge(write, &context)
             replies.append((context.id, reply))
         }
         for (owner, reply) in replies {
@@ -227,7 +227,7 @@ struct WritePath: ~Copyable {
             let reply =
                 write.coordinator.versionSource == .localClock
                 ? replica.mergeOwn(write.record, &context)
-                : replica.merge(write.record, expected: nil, ballot: write.ballot, &context)
+                : replica.merge(write, &context)
             handleWriteReply(reply, of: id, from: context.id, &context, &replica)
             return
         case .retry(let above): retryWithNewVersion(id, above: above, &context, &replica)
@@ -348,7 +348,7 @@ struct WritePath: ~Copyable {
         // This node was paused while the other replicas accepted the write. No other node has a
         // hint for it, so store the record now.
         if write.coordinator.isLocalWritePending,
-            replica.merge(write.record, expected: nil, ballot: write.ballot, &context) != .accepted
+            replica.merge(write, &context) != .accepted
         {
             replica.markBehind(write.partition, context)
         }

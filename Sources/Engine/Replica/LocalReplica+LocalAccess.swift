@@ -91,7 +91,9 @@ extension LocalReplica {
 
     /// Writes all records of a transaction or none (design decision 0061). The node must be the
     /// only member of its cluster. Returns the reason if nothing was written.
-    mutating func writeLocally(batch records: [Record], _ context: inout NodeContext) -> Failure? {
+    mutating func writeLocally(
+        batch records: [Record], _ admission: WriteAdmission, _ context: inout NodeContext
+    ) -> Failure? {
         let size = RecordStore.size(ofBatch: records)
         guard size <= RecordStore.maxBatchSize else {
             let cause = "transaction writes \(size) bytes, the limit is \(RecordStore.maxBatchSize)"
@@ -105,7 +107,7 @@ extension LocalReplica {
         let isTooOld = zip(records, hashes).contains {
             horizons.rejects($0.version.clock, in: $1.partition)
         }
-        switch isTooOld ? nil : mergeAsSoleOwner(batch: records, hashes) {
+        switch isTooOld ? nil : mergeAsSoleOwner(batch: records, hashes, admission) {
         case .accepted?:
             for (record, hash) in zip(records, hashes)
             where record.kind == .value && blockedKeys.contains(hash) {

@@ -6,7 +6,8 @@ import GrepvineStorage
 extension LocalReplica {
     /// Validates and merges an encoded record, with the same checks as for a write from a peer.
     mutating func merge(
-        _ record: [UInt8], expected: Version?, ballot: Version? = nil, _ context: inout NodeContext
+        _ record: [UInt8], expected: Version?, ballot: Version? = nil,
+        admission: WriteAdmission = .ordinary, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         var record = record
         if context.configuration.plantedBug == .equalVersionDifferentBytes {
@@ -20,8 +21,19 @@ extension LocalReplica {
             guard context.clock.observe(view.version.clock, at: context.now.wall) else {
                 return .refused(.clockSkew)
             }
-            return merge(view, store.hash(of: view), expected: expected, ballot: ballot, &context)
+            return merge(
+                view, store.hash(of: view), expected: expected, ballot: ballot,
+                admission: admission, &context)
         }
+    }
+
+    /// Merges the record of a write that this node coordinates.
+    mutating func merge(_ write: PendingWrite, _ context: inout NodeContext)
+        -> WriteCoordinator.Reply
+    {
+        merge(
+            write.record, expected: write.expected, ballot: write.ballot,
+            admission: write.admission, &context)
     }
 
     /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.

@@ -23,7 +23,7 @@ extension LocalReplica {
         }
         return merge(
             record, store.hash(of: record), expected: message.expected, ballot: message.ballot,
-            &context)
+            admission: message.admission, &context)
     }
 
     /// Serves a replica read. Returns the encoded reply body and the reply itself, which is nil if

@@ -43,7 +43,7 @@ extension LocalReplica {
     /// or a Paxos promise on the key blocks it.
     mutating func merge(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, ballot: Version?,
-        _ context: inout NodeContext
+        admission: WriteAdmission = .ordinary, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         guard context.isOwner(of: hash.partition) else {
             return .notOwner(epoch: context.topology?.epoch ?? 0)
@@ -58,7 +58,7 @@ extension LocalReplica {
         if let promise, let reply = promiseRejection(record, hash, promising: promise, to: ballot) {
             return reply
         }
-        switch store.merge(record, hash: hash, ifNotAbove: expected) {
+        switch store.merge(record, hash: hash, ifNotAbove: expected, admission: admission) {
         case .accepted, .identical:
             if !blockedKeys.isEmpty, !record.isTombstone, blockedKeys.contains(hash) {
                 context.events.append(.awaitedKeyWritten(hash))
@@ -171,8 +171,10 @@ extension LocalReplica {
 
     /// Stores all records or none, and ends the promises on their keys. The caller checks the purge
     /// horizons.
-    mutating func mergeAsSoleOwner(batch records: [Record], _ hashes: [KeyHash]) -> MergeOutcome {
-        let outcome = store.merge(batch: records)
+    mutating func mergeAsSoleOwner(
+        batch records: [Record], _ hashes: [KeyHash], _ admission: WriteAdmission
+    ) -> MergeOutcome {
+        let outcome = store.merge(batch: records, admission: admission)
         guard case .accepted = outcome else { return outcome }
         for (record, hash) in zip(records, hashes) { promises.end(upTo: record.version, of: hash) }
         return outcome
@@ -328,6 +330,10 @@ extension LocalReplica {
 
     mutating func continueMaintenance(_ context: borrowing NodeContext) {
         maintenance.runSlice(&store, context)
+    }
+
+    mutating func compactForLogSpace(minDeadBytes: Int) {
+        store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
     mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
@@ -98,9 +99,7 @@ extension Node {
                 return context.reply(.atomic(page, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
-            let more =
-                command.isBatchable
-                ? context.replies.order.takeBatchableCommands(id.keyOrderTicket) : []
+            let more = command.isBatchable ? takeCommands(toBatchWith: command, id) : []
             guard !more.isEmpty else {
                 return atomicCommands.execute(
                     command, on: key, .client(id), until: end, &context, &replica)
@@ -109,6 +108,17 @@ extension Node {
                 AtomicCommand(batching: [command] + more.map(\.operation)), on: key,
                 .clients([id] + more.map(\.id)), until: end, &context, &replica)
         default: break
+        }
+    }
+
+    /// Dequeues the pipelined commands that can run as one batch with `command`. On a full node,
+    /// removals are not batched with commands that would have the whole batch rejected.
+    private mutating func takeCommands(
+        toBatchWith command: AtomicCommand, _ id: RequestID
+    ) -> [(operation: AtomicCommand, id: RequestID)] {
+        let growth = replica.store.isShortOfSpace ? command.growth : nil
+        return context.replies.order.takeBatchableCommands(id.keyOrderTicket) {
+            growth == nil || $0.growth == growth
         }
     }
 

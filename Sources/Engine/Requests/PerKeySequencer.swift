@@ -111,15 +111,15 @@ struct PerKeySequencer {
 
     /// Dequeues the consecutive atomic commands at the front of the queue, so that they run in one
     /// batch with the command that is starting.
-    mutating func takeBatchableCommands(_ queueID: UInt64) -> [(
-        operation: AtomicCommand, id: RequestID
-    )] {
+    mutating func takeBatchableCommands(
+        _ queueID: UInt64, while mayJoin: (AtomicCommand) -> Bool = { _ in true }
+    ) -> [(operation: AtomicCommand, id: RequestID)] {
         guard let index = queues.index(forKey: queueID) else { return [] }
         var taken: [(AtomicCommand, RequestID)] = []
         var size = 0
         while taken.count < Self.maxBatchCount, size < Self.maxBatchBytes,
             let waiting = queues.values[index].first,
-            case .atomic(_, let command) = waiting.request, command.isBatchable
+            case .atomic(_, let command) = waiting.request, command.isBatchable, mayJoin(command)
         {
             taken.append(
                 (command, RequestID(session: waiting.id.session, number: waiting.id.number)))

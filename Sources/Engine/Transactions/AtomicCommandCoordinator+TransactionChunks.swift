@@ -75,7 +75,8 @@ extension AtomicCommandCoordinator {
         transactions[id]?.chunks.added = chunks.map(\.key)
         transactions[id]?.stage = .storingChunks
         transactions[id]?.outstanding = chunks.count
-        for chunk in chunks { context.write(chunk, for: .transaction(id)) }
+        let admission = transactions[id]?.admission ?? .ordinary
+        for chunk in chunks { context.write(chunk, for: .transaction(id), admission: admission) }
         return true
     }
 

@@ -37,7 +37,7 @@ extension AtomicCommandCoordinator {
         transactionRecoveries[transaction] = TransactionRecovery(
             outstanding: record.records.count, value: value)
         for record in record.records {
-            context.write(record, for: .transactionRecovery(transaction))
+            context.write(record, for: .transactionRecovery(transaction), admission: .removal)
         }
     }
 
@@ -64,6 +64,6 @@ extension AtomicCommandCoordinator {
     mutating func deleteCommitRecord(_ transaction: CommitRecord.ID, _ context: inout NodeContext) {
         context.write(
             Record(transaction.key, nil, context.clock.nextBallot(at: context.now.wall)),
-            for: .cleanup)
+            for: .cleanup, admission: .removal)
     }
 }

@@ -35,6 +35,7 @@ struct RunningTransaction {
     var commit: CommitRecord.ID?
     /// The records that the transaction writes.
     var records: [Record] = []
+    var admission = WriteAdmission.ordinary
     var chunks = TransactionChunkState()
     /// The version of the collection of which an earlier attempt found a chunk missing.
     var versionWithMissingChunks: Version?
@@ -206,6 +207,7 @@ extension AtomicCommandCoordinator {
             transactions[id] = run
             return read(run.transaction.keys, for: id, &context, &replica)
         }
+        run.admission = WriteAdmission(changing: run.values, to: changed)
         run.records = changed.sorted { $0.key < $1.key }.flatMap { key, value in
             run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
@@ -215,7 +217,7 @@ extension AtomicCommandCoordinator {
             guard context.configuration.plantedBug != .unbatchedTransactions else {
                 return writeRecords(of: id, &context)
             }
-            let failure = replica.writeLocally(batch: run.records, &context)
+            let failure = replica.writeLocally(batch: run.records, run.admission, &context)
             if failure == nil { transactions[id]?.stage = .writing }
             return conclude(id, failure, &context, &replica)
         }
@@ -254,15 +256,21 @@ extension AtomicCommandCoordinator {
                 key: commit.id.key, version: commit.id.ballot, kind: .value,
                 expiry: context.now.wall + CommitRecord.ttl, contentType: .commit, value: value
             ),
-            for: .transaction(id))
+            for: .transaction(id), admission: transactions[id]?.admission ?? .ordinary)
     }
 
     private mutating func writeRecords(of id: UInt64, _ context: inout NodeContext) {
-        guard let records = transactions[id]?.records else { return }
+        guard let run = transactions[id] else { return }
+        // The commit record was admitted, and is deleted once the same bytes are under their keys.
+        let isCommitted = run.stage == .committing
+        let admission = isCommitted && run.admission == .ordinary ? .repair : run.admission
+        let records = run.records
         transactions[id]?.stage = .writing
         transactions[id]?.outstanding = records.count
         for record in records {
-            context.write(record, for: .transaction(id), isSingleRecord: records.count == 1)
+            context.write(
+                record, for: .transaction(id), isSingleRecord: records.count == 1,
+                admission: admission)
         }
     }
 

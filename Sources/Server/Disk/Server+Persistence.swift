@@ -3,6 +3,12 @@ import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
 
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
 /// Writes the write-ahead log (WAL) and schedules fsyncs and checkpoints.
 extension Server {
     /// Interval between fsyncs with the `batch` policy.
@@ -29,8 +35,8 @@ extension Server {
                     [
                         "reason": .text(allocationFailure.reason),
                         "hint": .text(
-                            "writes are rejected until disk space is freed; reads are"
-                                + " still served"),
+                            "writes that add data are rejected until disk space is freed; reads and"
+                                + " removals are still served"),
                     ]))
         }
         guard node.hasUnpersisted else { return true }
@@ -103,6 +109,40 @@ extension Server {
 
     func runDiskMaintenance() {
         guard let wal = writeAheadLog else { return }
+        handleDiskReports(wal)
+        if wal.isReserveLow { reclaimDiskSpace(wal) }
+        guard !isDiskBusy, failure == nil else { return }
+        wal.closeSealedFiles()
+        if node.needsCheckpoint || wal.hasTooManySealedFiles || wal.newFiles.isLong
+            || (node.wantsCheckpoint && (nextCheckpoint <= now.instant || wal.isOutOfSpace))
+        {
+            writeCheckpoint(wal)
+        } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now.instant {
+            nextSync = now.instant + Self.syncInterval
+            post(.sync(wal.takeUnsyncedFiles()))
+        }
+    }
+
+    /// Compacts a log file and deletes it before more requests are served. Otherwise a stream of
+    /// removals could use up the reserve, and compaction would have no space to work in.
+    private func reclaimDiskSpace(_ wal: WriteAheadLog) {
+        waitForDiskThread(wal)
+        guard failure == nil, wal.isReserveLow else { return }
+        node.compactForLogSpace(minDeadBytes: 512 << 10)
+        guard node.wantsCheckpoint else { return }
+        wal.closeSealedFiles()
+        writeCheckpoint(wal)
+        waitForDiskThread(wal)
+    }
+
+    private func waitForDiskThread(_ wal: WriteAheadLog) {
+        while isDiskBusy {
+            usleep(100)
+            handleDiskReports(wal)
+        }
+    }
+
+    private func handleDiskReports(_ wal: WriteAheadLog) {
         for report in takeDiskReports() {
             isDiskBusy = false
             switch report {
@@ -115,18 +155,9 @@ extension Server {
             case .checkpointWritten(let metadataSequence, let nextSerial):
                 node.checkpointWasWritten(metadataSequence)
                 wal.newFiles.removeFiles(before: nextSerial)
+                if wal.isOutOfSpace { _ = wal.refillReserve() }
             case .failed(let error): handleDiskFailure(error)
             }
-        }
-        guard !isDiskBusy, failure == nil else { return }
-        wal.closeSealedFiles()
-        if node.needsCheckpoint || wal.hasTooManySealedFiles || wal.newFiles.isLong
-            || (node.wantsCheckpoint && nextCheckpoint <= now.instant)
-        {
-            writeCheckpoint(wal)
-        } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now.instant {
-            nextSync = now.instant + Self.syncInterval
-            post(.sync(wal.takeUnsyncedFiles()))
         }
     }
 

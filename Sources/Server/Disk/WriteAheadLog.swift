@@ -33,6 +33,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     let directoryDescriptor: Int32
     private var hasNewFiles = false
     let newFiles: NewFileList
+    private let reserve: DiskReserve
     /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
     /// when to try again for that size or larger.
     private(set) var allocationFailure: (reason: String, size: Int, retryAt: Instant)?
@@ -60,6 +61,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         if mkdir(self.directory, 0o755) != 0, errno != EEXIST {
             throw DataDirectoryError.system("create", self.directory)
         }
+        reserve = DiskReserve(directory: self.directory)
         directoryDescriptor = open(self.directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directoryDescriptor >= 0 else {
             throw DataDirectoryError.system("open", self.directory)
@@ -72,7 +74,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         "\(directory)/\(SegmentFileFormat.name(serial))"
     }
 
-    /// Creates the file for a new segment and preallocates its full size. Returns false on failure.
+    /// Creates the file for a new segment if there is space for it beside a complete reserve.
     func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
         let now = SystemClock.now().instant
         if let allocationFailure, now < allocationFailure.retryAt,
@@ -80,6 +82,49 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         {
             return false
         }
+        let size = SegmentFileFormat.headerSize + segment.footprint
+        let target = max(reserveTarget, DiskReserve.targetSize(largestFile: size))
+        errno = ENOSPC
+        guard reserve.room(leaving: headroom) >= size + max(0, target - reserve.size),
+            reserve.grow(to: target, leaving: headroom)
+        else {
+            return recordAllocationFailure(
+                "allocate disk space for", path(serial), segment.capacity, now)
+        }
+        guard createFile(serial, segment, now) else { return false }
+        reserve.shrink(to: target)
+        allocationFailure = nil
+        if size >= lastAllocationFailure?.size ?? 0 { lastAllocationFailure = nil }
+        return true
+    }
+
+    func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
+        let size = SegmentFileFormat.headerSize + segment.footprint
+        guard reserve.room(leaving: 0) >= size - reserve.size else { return false }
+        // File systems allocate whole blocks, and need some for their own metadata.
+        reserve.shrink(to: reserve.size - size - 16 << 10)
+        return createFile(serial, segment, SystemClock.now().instant)
+    }
+
+    func refillReserve() -> Bool {
+        reserve.shrink(to: reserveTarget)
+        return reserve.grow(to: reserveTarget, leaving: headroom)
+    }
+
+    var isReserveLow: Bool {
+        guard allocationFailure != nil else { return false }
+        let missing = reserveTarget * 2 / 3 - reserve.size
+        return missing > 0 && reserve.room(leaving: 0) < missing
+    }
+
+    private var reserveTarget: Int { DiskReserve.targetSize(largestFile: sizes.values.max() ?? 0) }
+
+    /// The bytes that new files and the reserve leave free, so that the disk thread can write a
+    /// checkpoint at the same time. A checkpoint has one bit per 32 bytes of the log.
+    private var headroom: Int { sizes.values.reduce(0, +) / 256 + 256 << 10 }
+
+    /// Creates the file for a new segment and preallocates its full size. Returns false on failure.
+    private func createFile(_ serial: UInt64, _ segment: MemorySegment, _ now: Instant) -> Bool {
         let path = path(serial)
         let descriptor = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
         guard descriptor >= 0 else {
@@ -103,8 +148,6 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             unlink(path)
             return result
         }
-        allocationFailure = nil
-        if size >= lastAllocationFailure?.size ?? 0 { lastAllocationFailure = nil }
         hasNewFiles = true
         descriptors[serial] = descriptor
         unsynced.insert(serial)
@@ -235,24 +278,18 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     var isSyncFast: Bool { averageSyncTime < .microseconds(500) }
 
     var metrics: DiskMetrics {
-        let free = freeBytes
+        let free = reserve.freeBytes ?? 0
         // A failure to allocate a log file is reported for ten seconds, and after that for as long
         // as the file would still not fit, because no allocation may have been attempted since.
         let allocationFailure = lastAllocationFailure.flatMap { allocationFailure in
             let isRecent = SystemClock.now().instant < allocationFailure.time + .seconds(10)
-            return isRecent || free < allocationFailure.size ? allocationFailure.reason : nil
+            let needed = allocationFailure.size + headroom + max(0, reserveTarget - reserve.size)
+            return isRecent || free < needed ? allocationFailure.reason : nil
         }
         return DiskMetrics(
             files: sizes.count, bytes: sizes.values.reduce(0, +), free: free,
             largestFile: sizes.values.max() ?? 0, written: bytesWritten,
             syncs: syncs, syncTime: syncTime, fullReason: allocationFailure)
-    }
-
-    /// Free bytes on the file system that are available to unprivileged processes.
-    private var freeBytes: Int {
-        var status = statvfs()
-        guard statvfs(directory, &status) == 0 else { return 0 }
-        return Int(clamping: UInt64(status.f_bavail) * UInt64(status.f_frsize))
     }
 
     static func sync(_ descriptor: Int32, in directory: String) throws(DataDirectoryError) {

@@ -73,7 +73,26 @@ extension RecordStore {
     package mutating func compact(budget bytes: Int, now: WallTime) -> Int {
         compactor.now = now
         let minAllowance = segments.sealedBytes / 16
-        return compact(bytes, allowance: segmentLog == nil ? minAllowance : deadAllowance)
+        let isEager = segmentLog?.isOutOfSpace ?? true
+        return compact(bytes, allowance: isEager ? minAllowance : deadAllowance)
+    }
+
+    /// Compacts until a segment's file can be deleted, in memory or on disk, because the log's
+    /// reserve is running out. Does nothing if the log has fewer than `minDeadBytes` to reclaim.
+    package mutating func compactForLogSpace(minDeadBytes: Int) {
+        while !hasFreed, segments.sealedDeadBytes + segments.cold.dead >= minDeadBytes {
+            if compactor.victim == 0 {
+                let victims = [false, true].compactMap {
+                    segments.bestCompactionVictim(excluding: evictionVictim, isCold: $0)
+                }
+                let best = victims.max {
+                    segments.states[$0].deadShare < segments.states[$1].deadShare
+                }
+                guard let best else { return }
+                (compactor.victim, compactor.position, compactor.readUpTo) = (best, 0, 0)
+            }
+            guard compactGroup() != nil else { return }
+        }
     }
 
     /// Releases the spare segment if it has been unused for a while. Call several times per second.
@@ -199,16 +218,19 @@ extension RecordStore {
         if record.isExpiring, record.isExpired(at: compactor.now) {
             return convertToTombstone(record, slot)
         }
-        return move(record, slot, to: segments.states[from.segment].queue)
+        return move(record, slot, to: segments.states[from.segment].queue, mayUseReserve: true)
     }
 
     /// Copies a record, or the in-memory stub of a spilled one, to the open segment of `queue` and
     /// updates its index slot. Returns false if there is no space.
     mutating func move(
-        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory
+        _ record: RecordView, _ slot: UnsafeMutablePointer<UInt64>, to queue: SegmentCategory,
+        mayUseReserve: Bool = false
     ) -> Bool {
         let size = record.footprint
-        guard let to = segments.append(size, to: queue) else { return false }
+        guard let to = segments.append(size, to: queue, mayUseReserve: mayUseReserve) else {
+            return false
+        }
         segments.bases.pointer(to).copyMemory(from: record.start, byteCount: size)
         compactor.copiedBytes += UInt64(size)
         let from = RecordAddress(slot: slot.pointee)
@@ -226,7 +248,7 @@ extension RecordStore {
             key: record.key, version: record.version, kind: .tombstone, expiry: record.expiry,
             contentType: record.contentType, partition: record.partition,
             value: UnsafeRawBufferPointer(start: nil, count: 0))
-        guard let address = segments.append(source.size) else { return false }
+        guard let address = segments.append(source.size, mayUseReserve: true) else { return false }
         keyspaceEvents.append(record, .expired)
         RecordWriter.write(source, at: segments.bases.pointer(address))
         let number = Int(source.partition.number)

@@ -1,12 +1,10 @@
-extension RecordStore {
-    /// Returns whether a record of `size` bytes fits under the memory limit. Live data and indexes
-    /// may use three quarters of the limit; the rest is headroom for dead bytes and compaction. A
-    /// tombstone that is no larger than the record it replaces is always admitted.
-    func admits(_ size: Int, replacing stored: RecordView?, isTombstone: Bool) -> Bool {
-        admits(size, freeing: stored?.footprint ?? 0, isTombstone: isTombstone)
-    }
+import GrepvineDistCore
 
-    /// Like `admits(_:replacing:isTombstone:)`, for records that replace `old` bytes in all.
+extension RecordStore {
+    /// Returns whether records of `size` bytes that replace `old` bytes fit under the memory limit.
+    /// Live data and indexes may use three quarters of the limit; the rest is headroom for dead
+    /// bytes and compaction. A tombstone that is no larger than the record it replaces is always
+    /// admitted.
     func admits(_ size: Int, freeing old: Int, isTombstone: Bool) -> Bool {
         guard let limit = configuration.memoryLimit else { return true }
         if isTombstone, old >= size { return true }
@@ -19,6 +17,27 @@ extension RecordStore {
         return mapped == 0
             || allocatedBytes + mapped + configuration.effectiveSegmentSize <= limit
     }
+
+    /// Returns whether a write that `admits` has rejected may exceed the memory limit.
+    ///
+    /// A removal writes its new chunks before the old ones are deleted, and a transaction also
+    /// writes a commit record. The reserve therefore covers twice the data of a small store. In a
+    /// large store it covers an expiry time for every key.
+    func reserveAdmits(_ size: Int, freeing old: Int, _ admission: WriteAdmission) -> Bool {
+        guard admission != .ordinary, let limit = configuration.memoryLimit else { return false }
+        let reserve = max(min(2 * capacity, 256 << 20), limit / 4)
+        return usedBytes + size - old <= capacity + (admission == .removal ? reserve : reserve / 4)
+    }
+
+    /// Returns whether a write may use the log's reserved space. Repairs stop early enough to leave
+    /// compaction the space that it needs.
+    func mayUseLogReserve(_ admission: WriteAdmission) -> Bool {
+        admission == .removal || admission == .repair && segmentLog?.isReserveLow == false
+    }
+
+    /// Whether writes that add data are being rejected, or soon will be, for lack of memory or disk
+    /// space.
+    package var isShortOfSpace: Bool { isFull || segmentLog?.isOutOfSpace == true }
 
     /// The bytes used by live records and indexes.
     package var usedBytes: Int { liveBytes + indexBytes }

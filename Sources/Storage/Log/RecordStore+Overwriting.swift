@@ -3,23 +3,27 @@ import GrepvineDistCore
 /// In-place updates (design decision 0045). A record of exactly the same size as its predecessor
 /// overwrites it, which leaves no dead bytes to compact.
 extension RecordStore {
-    /// Overwrites the stored record in place if that is safe. Returns false, with nothing changed,
-    /// if the record must be appended instead.
-    mutating func overwrite(
+    /// Returns whether it is safe to overwrite the stored record in place. If so, the caller must
+    /// call `overwrite`.
+    @inline(__always)
+    mutating func canOverwrite(
         _ slot: UnsafeMutablePointer<UInt64>, _ stored: RecordView,
         with source: RecordWriter.Source, _ size: Int
     ) -> Bool {
+        stored.size == size && !stored.isStub && !stored.containsStart(source.value)
+            && !stored.containsStart(source.key)
+            && segments.prepareOverwrite(RecordAddress(slot: slot.pointee), size)
+    }
+
+    mutating func overwrite(
+        _ slot: UnsafeMutablePointer<UInt64>, _ stored: RecordView, with source: RecordWriter.Source
+    ) {
         let address = RecordAddress(slot: slot.pointee)
-        guard stored.size == size, !stored.isStub, !stored.containsStart(source.value),
-            !stored.containsStart(source.key),
-            segments.prepareOverwrite(address, size)
-        else { return false }
         versionHistory.insert(stored.version)
         addToCounters(source, replacing: stored)
         RecordWriter.write(source, at: segments.bases.pointer(address))
         // Mark the record as accessed, so that eviction treats it as recently written.
         if configuration.evictsOrSpills { slot.pointee |= KeyIndex.accessedBit }
-        return true
     }
 }
 

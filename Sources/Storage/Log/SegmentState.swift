@@ -47,6 +47,7 @@ struct SegmentState {
     /// such segments are written to the write-ahead log.
     var holdsFullRecords: Bool { segment != nil && queue != .stubs }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
+    var deadShare: Double { Double(deadBytes) / Double(max(1, tail)) }
 }
 
 /// A bitmap of a segment's dead records, with one bit per 32 bytes of start offset. Records are

@@ -39,6 +39,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any WriteAheadLogStorage)?
     private var isPersistent = false
+    /// Whether a segment was taken from the log's reserve, which has not been refilled since.
+    private var isUsingReserve = false
     private var unpersisted = UnpersistedRanges()
     /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
@@ -75,11 +77,16 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     }
 
     /// Allocates space for a record of `size` bytes; nil if memory or log space is exhausted.
-    mutating func append(_ size: Int, to queue: SegmentCategory = .new) -> RecordAddress? {
+    mutating func append(
+        _ size: Int, to queue: SegmentCategory = .new, mayUseReserve: Bool = false
+    ) -> RecordAddress? {
+        if isUsingReserve, !mayUseReserve, queue != .stubs {
+            guard segmentLog?.refillReserve() ?? true else { return nil }
+            isUsingReserve = false
+        }
         if size > maxSharedRecordSize {
-            guard let number = add(MemorySegment(bytes: newSegmentSize(for: size)), queue) else {
-                return nil
-            }
+            let segment = MemorySegment(bytes: newSegmentSize(for: size))
+            guard let number = add(segment, queue, mayUseReserve) else { return nil }
             defer { unpersisted.splitOpenSegments(states) }
             return allocate(size, from: number)
         }
@@ -87,7 +94,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         if number != 0, states[number].tail + size <= states[number].capacity {
             return allocate(size, from: number)
         }
-        guard let number = openNext(for: size, queue) else { return nil }
+        guard let number = openNext(for: size, queue, mayUseReserve) else { return nil }
         return allocate(size, from: number)
     }
 
@@ -228,7 +235,9 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
     }
 
-    private mutating func openNext(for size: Int, _ queue: SegmentCategory) -> Int? {
+    private mutating func openNext(for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool)
+        -> Int?
+    {
         let segment: MemorySegment?
         if let spare, spare.capacity >= size {
             segment = spare
@@ -237,11 +246,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         } else {
             segment = MemorySegment(bytes: newSegmentSize(for: size))
         }
-        // On a nearly full disk, fall back to a small segment, which is enough for deletes.
+        // On a nearly full disk, fall back to a small segment.
         let minSize = max(size + MemorySegment.padding, firstSegmentSize)
         guard
-            let number = add(segment, queue)
-                ?? (isPersistent ? add(MemorySegment(bytes: minSize), queue) : nil)
+            let number = add(segment, queue, false)
+                ?? (isPersistent ? add(MemorySegment(bytes: minSize), queue, mayUseReserve) : nil)
         else { return nil }
         seal(open[queue.rawValue])
         open[queue.rawValue] = number
@@ -258,10 +267,17 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         if states[number].deadBytes == states[number].tail { free(number) }
     }
 
-    private mutating func add(_ segment: MemorySegment?, _ queue: SegmentCategory) -> Int? {
+    private mutating func add(
+        _ segment: MemorySegment?, _ queue: SegmentCategory, _ mayUseReserve: Bool
+    ) -> Int? {
         guard let segment else { return nil }
         lastSerial += 1
-        guard queue == .stubs || segmentLog?.begin(lastSerial, segment) ?? true else { return nil }
+        if queue != .stubs, let segmentLog, !segmentLog.begin(lastSerial, segment) {
+            guard mayUseReserve, segmentLog.beginFromReserve(lastSerial, segment) else {
+                return nil
+            }
+            isUsingReserve = true
+        }
         return add(segment, lastSerial, queue)
     }
 

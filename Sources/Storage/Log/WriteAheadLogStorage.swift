@@ -16,6 +16,22 @@ package protocol WriteAheadLogStorage: Sendable {
     func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool
     /// Whether the log recently failed to reserve space for a segment.
     var isOutOfSpace: Bool { get }
+    /// Like `begin`, but takes the space from the reserve that is set aside for removing data from
+    /// a full disk (design decision 0065).
+    func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool
+    /// Refills the reserve as far as possible, and returns whether it is complete.
+    func refillReserve() -> Bool
+    /// Whether so little of the reserve is left that dead records must be reclaimed now.
+    var isReserveLow: Bool { get }
+}
+
+/// The behaviour of a log that has no reserve.
+extension WriteAheadLogStorage {
+    package func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool { false }
+
+    package func refillReserve() -> Bool { true }
+
+    package var isReserveLow: Bool { false }
 }
 
 /// A segment that a previous boot wrote to the log, with every record validated.
@@ -142,7 +158,9 @@ extension RecordStore {
                     key: key, version: Version(clock: HybridTimestamp(rawValue: number), origin: 0),
                     kind: .value, expiry: nil, contentType: .metadataRecord,
                     partition: Partition(of: Self.metadataKey), value: value)
-                guard let address = segments.append(source.size) else { return false }
+                guard let address = segments.append(source.size, mayUseReserve: true) else {
+                    return false
+                }
                 RecordWriter.write(source, at: segments.bases.pointer(address))
                 markDead(address, source.size)
                 return true

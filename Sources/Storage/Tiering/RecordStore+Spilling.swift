@@ -99,7 +99,9 @@ extension RecordStore {
         if stub.isExpiring, stub.isExpired(at: compactor.now) {
             return convertToTombstone(stub, slot)
         }
-        guard let to = segments.append(stub.size, to: .main) else { return false }
+        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true) else {
+            return false
+        }
         segments.bases.pointer(to).copyMemory(from: stub.coldRecord.start, byteCount: stub.size)
         compactor.copiedBytes += UInt64(stub.size)
         replace(slot, stub, by: to)

@@ -6,8 +6,8 @@ package import GrepvineDistCore
 
 /// The body of a `write` frame: a 24-byte header, the client replies of any atomic
 /// (read-modify-write) commands that produced the record, and the record. Header byte 0 is the kind
-/// of write, bytes 1 to 7 are the length of the replies, and the rest is the expected version or
-/// the Paxos ballot.
+/// of write (low four bits) and its admission, bytes 1 to 7 are the length of the replies, and the
+/// rest is the expected version or the Paxos ballot.
 package struct WriteMessage {
     /// For a conditional write: the replica accepts the record only if its stored version is not
     /// higher than this one.
@@ -15,6 +15,7 @@ package struct WriteMessage {
     /// The Paxos ballot, if this write is phase 2 (accept) of an atomic command. The promise made
     /// to this ballot does not block the write (rule C2).
     package var ballot: Version?
+    package var admission = WriteAdmission.ordinary
 
     package static let size = 24
 
@@ -33,7 +34,7 @@ package struct WriteMessage {
         var body = ByteWriter(capacity: Self.size + replies.count + record.count)
         let version = ballot ?? expected
         let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : 0
-        body.write(kind | UInt64(replies.count) << 8)
+        body.write(kind | UInt64(admission.rawValue) << 4 | UInt64(replies.count) << 8)
         body.write(version?.clock.rawValue ?? 0)
         body.write(version?.origin ?? 0)
         body.write(raw: replies)
@@ -55,18 +56,19 @@ package struct WriteMessage {
     ) -> (message: WriteMessage, record: UnsafeRawBufferPointer)? {
         guard body.count > size else { return nil }
         let version = body.version(at: 8)
-        let message: WriteMessage
+        var message: WriteMessage
         let header = body.word(at: 0)
         let replies = header >> 8
-        guard replies < UInt64(body.count - size), replies == 0 || header & 0xff == 2 else {
-            return nil
-        }
-        switch header & 0xff {
+        guard replies < UInt64(body.count - size), replies == 0 || header & 0xf == 2,
+            let admission = WriteAdmission(rawValue: UInt8(header & 0xff) >> 4)
+        else { return nil }
+        switch header & 0xf {
         case 0: message = WriteMessage()
         case 1: message = WriteMessage(expected: version)
         case 2: message = WriteMessage(ballot: version)
         default: return nil
         }
+        message.admission = admission
         return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(replies))...]))
     }
 }

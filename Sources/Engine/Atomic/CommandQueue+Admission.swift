@@ -1,0 +1,50 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+
+/// Batching on full replicas (design decision 0065). A round writes one result for all of its
+/// commands, so a pop that shares a round with a push would be rejected with it.
+extension CommandQueue {
+    /// Returns the waiting commands that form the next round. If space is short, they all have the
+    /// same effect on the size of the value.
+    func nextBatch(isShortOfSpace: Bool) -> ArraySlice<QueuedCommand> {
+        let batch = waiting.prefix(Self.maxBatchSize)
+        guard isShortOfSpace || wasOutOfSpace, let growth = batch.first?.command.growth else {
+            return batch
+        }
+        return growth == .unknown ? batch.prefix(1) : batch.prefix { $0.command.growth == growth }
+    }
+
+    /// Returns whether the round's commands should run again in separate rounds, because the
+    /// replicas had no space for their combined result.
+    mutating func shouldSplitRound(after response: Response) -> Bool {
+        guard case .failure(let failure) = response, failure.code == .overloaded,
+            failure.isDefinite, !wasOutOfSpace, let batch = round?.batch
+        else { return false }
+        wasOutOfSpace = true
+        return batch.count > 1 && batch.contains { $0.command.growth != .possible }
+    }
+}
+
+extension WriteAdmission {
+    /// The admission of a round's result. The values are measured only if the names of the commands
+    /// do not decide it.
+    init(of batch: [QueuedCommand], from old: StoredValue?, to new: StoredValue?) {
+        let growths = batch.map(\.command.growth)
+        let isRemoval =
+            !growths.contains(.possible)
+            && (!growths.contains(.unknown) || new?.dataSize ?? 0 <= old?.dataSize ?? 0)
+        self = isRemoval ? .removal : .ordinary
+    }
+
+    /// The admission of a transaction: a removal if its keys hold no more data than before.
+    init(changing old: [Key: StoredValue?], to changed: [Key: StoredValue?]) {
+        func size(_ key: Key, _ value: StoredValue?) -> Int {
+            guard let value else { return 0 }
+            return RecordLayout.headerSize + key.bytes.count + value.dataSize
+        }
+        let growth = changed.reduce(0) { sum, change in
+            sum + size(change.key, change.value) - size(change.key, old[change.key] ?? nil)
+        }
+        self = growth <= 0 ? .removal : .ordinary
+    }
+}

@@ -1,0 +1,65 @@
+#if canImport(Darwin)
+    import Darwin
+#else
+    import Glibc
+#endif
+
+/// A preallocated file that holds disk space for removing data from a full disk (design decision
+/// 0065). A removal appends to the log, and so does the compaction that frees the space afterwards.
+final class DiskReserve {
+    static let fileName = "removal-reserve"
+
+    private let directory: String
+    /// Descriptor of the file; negative if the disk was too full to create it.
+    private var descriptor: Int32 = -1
+    private(set) var size = 0
+
+    init(directory: String) {
+        self.directory = directory
+        openFile()
+    }
+
+    deinit { if descriptor >= 0 { close(descriptor) } }
+
+    /// Returns the size that the reserve needs. Compaction copies the live records of a file before
+    /// the file is deleted, so it depends on the largest log file.
+    static func targetSize(largestFile: Int) -> Int { 3 * min(largestFile, 32 << 20) + 4 << 20 }
+
+    /// Free bytes on the file system that are available to unprivileged processes; nil if the file
+    /// system does not report them.
+    var freeBytes: Int? {
+        var status = statvfs()
+        guard statvfs(directory, &status) == 0, status.f_blocks > 0 else { return nil }
+        return Int(clamping: UInt64(status.f_bavail) * UInt64(status.f_frsize))
+    }
+
+    /// Returns the bytes by which the reserve could grow while `headroom` bytes stay free.
+    func room(leaving headroom: Int) -> Int { freeBytes.map { max(0, $0 - headroom) } ?? .max }
+
+    /// Grows the reserve towards `target`, and returns whether it has that size. Sets `errno` if
+    /// not.
+    func grow(to target: Int, leaving headroom: Int) -> Bool {
+        guard size < target else { return true }
+        if descriptor < 0 { openFile() }
+        let count = min(target - size, room(leaving: headroom))
+        let code = count > 0 ? posix_fallocate(descriptor, off_t(size), off_t(count)) : ENOSPC
+        // A file system without fallocate cannot hold a reserve, which must not prevent writes.
+        if code == 0 || code == EOPNOTSUPP || code == EINVAL { size += count }
+        errno = code == 0 ? ENOSPC : code
+        return size == target
+    }
+
+    /// Returns the space above `target` bytes to the file system.
+    func shrink(to target: Int) {
+        let target = max(0, target)
+        if target < size, ftruncate(descriptor, off_t(target)) == 0 { size = target }
+    }
+
+    private func openFile() {
+        descriptor = open("\(directory)/\(Self.fileName)", O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
+        var status = stat()
+        guard descriptor >= 0, fstat(descriptor, &status) == 0 else { return }
+        // A copy of the directory may hold a sparse file, which reserves nothing.
+        size = min(Int(status.st_size), Int(status.st_blocks) * 512)
+    }
+}
