@@ -49,6 +49,8 @@ extension ClusterTests {
                 }
                 #expect((5...35).contains(moved), "each core has its share of the keys")
             }
+            let inspection = try await ServerProcess.run(ServerProcess.binary, ["inspect", data])
+            #expect(inspection.code == 0 && inspection.output.contains("/core-2/records/"))
             let other = try await ServerProcess.run(ServerProcess.binary, arguments(ports, 1, data))
             #expect(other.code == 2)
             #expect(other.output.contains("was created with --cores 2"))

@@ -15,18 +15,29 @@ package enum PerCoreDataDirectory {
         "\(directory)/core-\(core + 1)"
     }
 
+    /// Returns the data directories of the nodes in `directory`, or the path itself if it is not
+    /// divided among cores.
+    package static func nodeDirectories(in directory: String) throws(DataDirectoryError) -> [String]
+    {
+        guard let count = try coreCount(of: directory) else { return [directory] }
+        return (0..<count).map { path(of: $0, in: directory) }
+    }
+
+    private static func coreCount(of directory: String) throws(DataDirectoryError) -> Int? {
+        let file = "\(directory)/\(coreCountFile)"
+        guard access(file, F_OK) == 0, let text = try DurableFile.read(file, atMost: 64) else {
+            return nil
+        }
+        let digits = String(decoding: text, as: UTF8.self).prefix { $0.isWholeNumber }
+        guard let count = UInt16(digits), count > 0 else { throw DataDirectoryError.corrupt(file) }
+        return Int(count)
+    }
+
     /// Throws if the directory was created with a different number of cores.
     package static func check(_ directory: String, cores: Int) throws(DataDirectoryError) {
-        let recordedCores: Int
-        if let text = try DurableFile.read("\(directory)/\(coreCountFile)", atMost: 64) {
-            let digits = String(decoding: text, as: UTF8.self).prefix { $0.isWholeNumber }
-            guard let count = Int(digits), count > 0 else {
-                throw DataDirectoryError.corrupt("\(directory)/\(coreCountFile)")
-            }
-            recordedCores = count
-        } else {
-            guard access("\(directory)/state", F_OK) == 0 else { return }
-            recordedCores = 1
+        let hasState = access("\(directory)/state", F_OK) == 0
+        guard let recordedCores = try coreCount(of: directory) ?? (hasState ? 1 : nil) else {
+            return
         }
         guard recordedCores == cores else {
             throw DataDirectoryError(

@@ -21,12 +21,10 @@ extension Command {
                 isValid = false
             }
         }
-        for argument in invocation.arguments {
-            let path = String(decoding: argument.bytes, as: UTF8.self)
+        func verify(_ path: String) throws {
             let files = try withCommandError { () throws(DataDirectoryError) in
                 try RecordFileReport.files(at: path)
             }
-            let before = reports.count
             for file in files {
                 reportingErrors { () throws(DataDirectoryError) in
                     if let report = try RecordFileReport(file) { reports.append(report) }
@@ -35,6 +33,14 @@ extension Command {
             reportingErrors { () throws(DataDirectoryError) in
                 try RecordFileReport.verifyCheckpoint(at: path)
             }
+        }
+        for argument in invocation.arguments {
+            let path = String(decoding: argument.bytes, as: UTF8.self)
+            let directories = try withCommandError { () throws(DataDirectoryError) in
+                try PerCoreDataDirectory.nodeDirectories(in: path)
+            }
+            let before = reports.count
+            for directory in directories { try verify(directory) }
             guard reports.count > before || !isValid else {
                 throw CommandError("no records found in \(path)")
             }
