@@ -179,6 +179,16 @@ struct ClusterViewTests {
         }
     }
 
+    @Test("a single node on loopback names the address that the client connected to")
+    func wildcard() {
+        let client = TestRedisClient(TestNode())
+        client.session.localAddress = Address(host: "10.0.0.9", port: 7379)
+        for subcommand in ["SLOTS", "SHARDS", "NODES"] {
+            let reply = client.call("CLUSTER", subcommand)
+            #expect(reply.contains("10.0.0.9") && !reply.contains("127.0.0.1"), "\(reply)")
+        }
+    }
+
     @Test("CLUSTER INFO reports failure without a quorum, even if one owner is up")
     func noQuorum() throws {
         let cluster = ClusterModeFixture()

@@ -230,9 +230,9 @@ enum InfoReport {
 
     /// Builds the reply to CLUSTER NODES: one line per member, with the slots that it is the master
     /// of.
-    static func clusterNodes(_ node: borrowing Node) -> String {
+    static func clusterNodes(_ node: borrowing Node, reachedAt host: String?) -> String {
         guard let topology = node.context.topology else { return "" }
-        let view = RedisClusterView(node)
+        let view = RedisClusterView(node, reachedAt: host)
         return topology.members.enumerated().map { index, member in
             let (address, respPort, availability) = view.endpoints[index]
             let isDown = availability == .unavailable

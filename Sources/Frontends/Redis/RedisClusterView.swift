@@ -20,11 +20,16 @@ struct RedisClusterView {
     let endpoints: [(address: Address, respPort: UInt16, availability: MemberAvailability)]
     let ranges: [MasterRange]
 
-    init(_ node: borrowing Node) {
+    /// - Parameter host: The host that the client connected to. It replaces the loopback address
+    ///   that a single node advertises when it listens on all interfaces.
+    init(_ node: borrowing Node, reachedAt host: String? = nil) {
         let members = node.context.topology?.members ?? []
         var endpoints: [(address: Address, respPort: UInt16, availability: MemberAvailability)] = []
         for member in members {
-            let (address, respPort) = node.context.endpoint(of: member)
+            var (address, respPort) = node.context.endpoint(of: member)
+            if let host, members.count == 1, ["127.0.0.1", "::1"].contains(address.host) {
+                address = Address(host: host, port: address.port)
+            }
             endpoints.append(
                 (address, respPort, node.context.availability(of: member.id, node.replica)))
         }

@@ -18,8 +18,8 @@ package import GrepvineTransport
 package final class RedisConnection {
     package let id: UInt64
     let address: String
-    /// The local address of the connection.
-    package var localAddress = ""
+    /// The address of this node that the client connected to; nil if unknown.
+    package var localAddress: Address?
     private let started: Instant
     /// Command statistics, shared by all Redis clients of the node.
     let commandStats: CommandMonitoring
@@ -373,7 +373,8 @@ package final class RedisConnection {
         }
         let redirection = subscriptions.trackingClients[id].map { $0 == id ? "0" : "\($0)" } ?? "-1"
         // Keep Redis's field order, because some client libraries read the fields by position.
-        return "id=\(id) addr=\(address) laddr=\(localAddress) fd=-1 name=\(state.name)"
+        let local = localAddress?.description ?? ""
+        return "id=\(id) addr=\(address) laddr=\(local) fd=-1 name=\(state.name)"
             + " age=\(age) idle=\(idle) flags=\(state.isSubscribed ? "P" : "N")"
             + " db=\(state.database) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
             + " multi=\(state.multiState?.commands.count ?? -1)"

@@ -71,7 +71,7 @@ extension Server {
         let session = RedisConnection(
             id: nextSessionID(), address: connection.peer.description,
             limits: configuration.node.limits, commandStats: commandLog, now: now)
-        session.localAddress = "\(configuration.node.address.host):\(configuration.node.respPort)"
+        session.localAddress = (try? Socket.localAddress(of: connection.descriptor))?.address
         return ServerSession(connection, resp: session)
     }
 

@@ -79,7 +79,7 @@ private struct SyncWaiter {
             // It reports how long ago that was as of its reply, so taking the elapsed time before
             // the request errs on the safe side.
             let requestedAt = elapsed
-            let report = try? await client.repair(request, of: member.address)
+            let report = try? await client.repair(request, of: memberList.address(of: member))
             let isProven = report?.maxTimeSinceReplicated.map { $0 < requestedAt } ?? false
             states.append(
                 NodeSyncState(

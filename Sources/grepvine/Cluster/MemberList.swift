@@ -21,6 +21,13 @@ struct MemberList: Sendable {
         MemberList(try await client.topology(), try await client.members())
     }
 
+    /// The address at which to query a member; nil to use the node that the client is connected to.
+    /// A single node that listens on all interfaces advertises a loopback address, which is wrong
+    /// on any other machine.
+    func address(of member: MemberStatus) -> Address? {
+        topology.members.count == 1 && nonMembers.isEmpty ? nil : member.address
+    }
+
     /// One warning for each live node that gossips with the cluster but is not a member.
     var warnings: [String] {
         nonMembers.map {

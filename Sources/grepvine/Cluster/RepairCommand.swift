@@ -37,6 +37,8 @@ private struct RepairMonitor {
     private let console: Console
     private let startedAt = ContinuousClock.now
     private var nodes: [(member: MemberStatus, report: RepairReport)] = []
+    /// Where to query each element of `nodes`.
+    private var addresses: [Address?] = []
     private var throttle = ProgressThrottle()
     /// Whether a live member failed to return its repair report.
     private(set) var isMissingReplies = false
@@ -58,7 +60,9 @@ private struct RepairMonitor {
                 continue
             }
             do throws(Failure) {
-                nodes.append((member, try await client.repair(request, of: member.address)))
+                let address = memberList.address(of: member)
+                nodes.append((member, try await client.repair(request, of: address)))
+                addresses.append(address)
             } catch {
                 // This member does not own the requested partition.
                 if error.code == .notOwner { continue }
@@ -79,7 +83,7 @@ private struct RepairMonitor {
             let statusRequest = RepairRequest(partition: request.partition)
             for index in nodes.indices {
                 nodes[index].report = try await client.repair(
-                    statusRequest, of: nodes[index].member.address)
+                    statusRequest, of: addresses[index])
             }
         }
     }

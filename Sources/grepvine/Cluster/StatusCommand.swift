@@ -30,7 +30,8 @@ extension ClusterHealth {
         let memberList = try await MemberList.fetch(client)
         let nodes = await withTaskGroup(of: (Int, MemberHealth).self) { group in
             for (index, member) in memberList.members.enumerated() {
-                group.addTask { (index, await query(member, client)) }
+                let address = memberList.address(of: member)
+                group.addTask { (index, await query(member, at: address, client)) }
             }
             var nodes: [(Int, MemberHealth)] = []
             for await node in group { nodes.append(node) }
@@ -41,12 +42,14 @@ extension ClusterHealth {
 
     /// Queries one member's health. Members that are dead or have left are skipped, to avoid a
     /// timeout.
-    private static func query(_ member: MemberStatus, _ client: Client) async -> MemberHealth {
+    private static func query(_ member: MemberStatus, at address: Address?, _ client: Client) async
+        -> MemberHealth
+    {
         var node = MemberHealth(member: member)
         guard member.liveness == .alive || member.liveness == .suspect else { return node }
         do throws(Failure) {
-            node.health = try await client.health(of: member.address)
-            node.repair = try await client.repair(of: member.address)
+            node.health = try await client.health(of: address)
+            node.repair = try await client.repair(of: address)
         } catch {
             node.failure = error.message
         }

@@ -33,8 +33,8 @@ extension ServerConfiguration {
     init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
         isNamedByHost = values["name"]?.origin == .defaultValue
-        // A node without seeds that proxies Redis commands instead of redirecting them never sends
-        // its address to others, so it can advertise loopback.
+        // A node without seeds that proxies Redis commands can advertise loopback, because its
+        // clients keep to the address that they connected to.
         let hasExplicitAdvertise = values["advertise"].map { $0.origin != .defaultValue } ?? false
         if Self.wildcardAddresses.contains(listenHost), !hasExplicitAdvertise, node.seeds.isEmpty,
             node.respMode == .proxy

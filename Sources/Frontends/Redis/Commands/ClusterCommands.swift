@@ -90,14 +90,14 @@ enum ClusterCommands {
             let report = InfoReport.clusterInfo(node)
             client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("NODES", 2):
-            let report = InfoReport.clusterNodes(node)
+            let report = InfoReport.clusterNodes(node, reachedAt: client.localHost)
             client.reply(&output) { $0.appendVerbatim(report, client.state.version) }
         case ("SLOTS", 2):
-            let view = RedisClusterView(node)
+            let view = RedisClusterView(node, reachedAt: client.localHost)
             let members = node.context.topology?.members ?? []
             client.reply(&output) { append(client, slotsOf: view, members, &$0) }
         case ("SHARDS", 2):
-            let view = RedisClusterView(node)
+            let view = RedisClusterView(node, reachedAt: client.localHost)
             let members = node.context.topology?.members ?? []
             client.reply(&output) { append(client, shardsOf: view, members, &$0) }
         case ("REPLICAS", 3), ("SLAVES", 3): client.reply(&output) { $0.appendArrayHeader(0) }

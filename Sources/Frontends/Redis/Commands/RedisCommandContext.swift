@@ -13,6 +13,9 @@ struct RedisCommandContext {
 
     var id: UInt64 { connection.id }
 
+    /// The host that the client connected to; nil if unknown.
+    var localHost: String? { connection.localAddress?.host }
+
     /// Command statistics, the slow log and monitors, shared by all Redis clients of the node.
     var commandStats: CommandMonitoring { connection.commandStats }
 
