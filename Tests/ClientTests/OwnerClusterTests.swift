@@ -116,6 +116,24 @@ struct OwnerClusterTests {
         }
     }
 
+    @Test("a client cannot store a root record, a chunk or another internal record")
+    func reservedTypes() async throws {
+        try await withCluster(maxValueSize: 1 << 20) { client, _ in
+            for type in [ContentType.chunkedHash, .chunkedList, .chunk, .commit, .metadataRecord] {
+                // These take the three paths: through a node, batched and unbatched to the owners.
+                for (level, size) in [(Consistency.one, 1), (.quorum, 1), (.quorum, 200_000)] {
+                    let value = [UInt8](repeating: 9, count: size)
+                    let failure = await thrown {
+                        try await client.set("forged", value, contentType: type, consistency: level)
+                    }
+                    #expect(failure?.code == .badRequest)
+                }
+            }
+            let entry = try await client.get("forged", consistency: .all)
+            #expect(entry == nil)
+        }
+    }
+
     @Test("an oversized value is rejected with the limit, and nothing is written")
     func tooLarge() async throws {
         try await withCluster { client, _ in

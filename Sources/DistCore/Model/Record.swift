@@ -82,6 +82,10 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     /// string types.
     package var kind: UInt8 { isCollection ? unchunked.rawValue : 0 }
 
+    /// Whether only a node may write a record of this type: a chunk, a root that lists chunks, a
+    /// commit record or a metadata record.
+    package var isInternal: Bool { (12...15).contains(rawValue) || isChunked }
+
     /// Whether keys of this type are internal and omitted from key listings.
     package var isHidden: Bool { self == .commit || isChunk }
 }

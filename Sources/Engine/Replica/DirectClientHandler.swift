@@ -78,7 +78,7 @@ package struct DirectClientHandler {
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let fits = record.valueLength <= context.clusterMaxValueSize
             let reply: WriteCoordinator.Reply =
-                InternalKey.contains(record.key)
+                InternalKey.contains(record.key) || record.contentType.isInternal
                 ? .refused(.badRequest)
                 : fits ? replica.mergeRemote(record, hash, &context) : .refused(.tooLarge)
             recordMetrics(reply, &context)

@@ -13,7 +13,9 @@ extension LocalReplica {
         guard let (message, bytes) = WriteMessage.decode(body),
             let record = RecordView.validated(bytes, checkingCRC: false)
         else { return nil }
-        if isFromClient, InternalKey.contains(record.key) { return .refused(.badRequest) }
+        if isFromClient, InternalKey.contains(record.key) || record.contentType.isInternal {
+            return .refused(.badRequest)
+        }
         guard record.valueLength <= maxValueSize else { return .refused(.tooLarge) }
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             return .refused(.clockSkew)

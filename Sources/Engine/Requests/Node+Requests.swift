@@ -59,7 +59,8 @@ extension Node {
                 key, level: level, atLeast: atLeast ?? written, purpose: .get(id, others),
                 deadline: end, &context, &replica)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
-            guard validate(key, id), validate(value, id), context.requireClusterTime(id),
+            guard validate(key, id), validate(value, contentType, id),
+                context.requireClusterTime(id),
                 validate(retrying, keepingExpiry: expiration == .keep, id)
             else { return }
             if retrying == nil, (level ?? context.configuration.writeConsistency) == .quorum,
@@ -202,8 +203,10 @@ extension Node {
         return false
     }
 
-    private mutating func validate(_ value: [UInt8], _ id: RequestID) -> Bool {
-        guard let failure = context.sizeFailure(ofValue: value.count) else { return true }
+    private mutating func validate(_ value: [UInt8], _ type: ContentType, _ id: RequestID) -> Bool {
+        let failure =
+            type.isInternal ? Self.reserved(type) : context.sizeFailure(ofValue: value.count)
+        guard let failure else { return true }
         context.reply(.failure(failure), to: id)
         return false
     }
@@ -247,6 +250,10 @@ extension Node {
     private static let retryKeepsExpiry = Failure(
         .badRequest,
         "a retry under the same version cannot preserve the expiry: send a new write instead")
+
+    private static func reserved(_ type: ContentType) -> Failure {
+        Failure(.badRequest, "content type \(type.rawValue) is reserved; nothing was written")
+    }
 
     private static func versionAhead(_ version: Version) -> Failure {
         Failure(
