@@ -8,8 +8,11 @@ extension AtomicCommand {
         /// Microseconds past `now`, below 1,000. No two commands on a node get the same time,
         /// because scripts derive unique names from it.
         package var microseconds: Int64
-        /// The maximum size of a value that a command may produce, in bytes.
+        /// The maximum size in bytes of a string, and of one element of a collection.
         package var maxValueSize: Int
+        /// Whether a collection under the command's key can be split into chunks. If not,
+        /// `maxValueSize` limits the entire collection.
+        var allowsChunks = true
         /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
         /// nil if the value was modified after it was read.
         package var version: Version?
@@ -35,7 +38,9 @@ extension AtomicCommand {
         + streamCommands + consumerGroupCommands + geoCommands + hyperLogLogCommands + dumpCommands
 
     private static let handlers: [String: Handler] = Dictionary(
-        uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [("together", batchHandler)])
+        uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [
+            ("together", batchHandler),
+        ])
 
     package static func isKnown(_ name: String) -> Bool { handlers[name] != nil }
 
@@ -74,11 +79,7 @@ extension AtomicCommand {
         var changed = value
         do throws(CommandFailure) {
             let reply = try handler(&changed, CommandArguments(arguments), context)
-            guard changed?.isLarger(than: context.maxValueSize) != true else {
-                return .error(
-                    "ERR the value would have \(changed?.bytes.count ?? 0) bytes, the limit is"
-                        + " \(context.maxValueSize) (max-value-size); nothing was written")
-            }
+            try changed?.checkSize(context)
             value = changed
             return reply
         } catch {

@@ -8,6 +8,12 @@ protocol ChunkSortKey: Comparable, Hashable, Sendable {
     /// The position as stored in the root record (the record under the collection's own key, which
     /// lists its chunks). It contains no line feed.
     var encoded: [UInt8] { get }
+    /// Returns a position with a short encoding that is above `previous` and not above this one.
+    func shortened(above previous: Self) -> Self
+}
+
+extension ChunkSortKey {
+    func shortened(above previous: Self) -> Self { self }
 }
 
 /// A position given by the hash of an element's name. It is below 2^48, so every client can
@@ -41,6 +47,14 @@ extension ScoredMember: ChunkSortKey {
     init(encoded: ArraySlice<UInt8>) { self.init(CollectionTextCodec.element(encoded)) }
 
     var encoded: [UInt8] { Array(CollectionTextCodec.encode([element]).dropLast()) }
+
+    /// Keeps only as much of the member as tells it from `previous`, so that large members do not
+    /// fill the root record.
+    func shortened(above previous: ScoredMember) -> ScoredMember {
+        guard score == previous.score else { return ScoredMember(member: [], score: score) }
+        let shared = zip(member, previous.member).prefix { $0 == $1 }.count
+        return ScoredMember(member: Array(member.prefix(shared + 1)), score: score)
+    }
 }
 
 /// The ordered list of a collection's chunks, as stored in its root record. Each chunk holds the
@@ -148,6 +162,16 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         chunks[index] = Self.chunk(text, from: lowerBound(index))
     }
 
+    /// Groups lines by the index of the chunk whose range covers them.
+    func linesByChunk(_ text: [UInt8]) -> [Int: [UInt8]] {
+        var lines: [Int: [UInt8]] = [:]
+        for line in CollectionTextCodec.lineRanges(in: text) {
+            let position = Position(CollectionTextCodec.element(text[line]))
+            lines[index(of: position), default: []] += text[line]
+        }
+        return lines
+    }
+
     /// Appends a chunk after all others.
     mutating func append(_ text: [UInt8]) { chunks += Self(text).chunks }
 
@@ -175,9 +199,9 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         var last: Position?
         for (position, element) in elements {
             // Elements with the same position (sort key) must stay in the same chunk.
-            if text.count >= size, position != last {
+            if text.count >= size, let last, position != last {
                 chunks.append(Self.chunk(text, from: first))
-                (text, first) = ([], position)
+                (text, first) = ([], position.shortened(above: last))
             }
             text += CollectionTextCodec.encode([element])
             last = position

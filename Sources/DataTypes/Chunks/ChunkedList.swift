@@ -8,15 +8,8 @@ package import GrepvineDistCore
 /// The root record begins with a line of four numbers: the size of the chunk index, the size of the
 /// head, and the element count and size of all chunks. One line per chunk follows, with its name,
 /// element count and size, and then the head and the tail. Header and index lines begin with a tab,
-/// which no element line does.
+/// which no element line does. In memory, a fifth number marks an index with unstored chunks.
 package struct ChunkedList: Sendable {
-    package struct Chunk: Hashable, Sendable {
-        /// Identifies the chunk within its list; see `InternalKey.chunk`.
-        let name: [UInt8]
-        let elements: Int
-        let bytes: Int
-    }
-
     /// The list's first elements, one per line. They are stored under the list's own key, not in a
     /// chunk.
     var head: [UInt8]
@@ -26,6 +19,8 @@ package struct ChunkedList: Sendable {
     /// The chunk index, one line per chunk. It stays unparsed because most commands only copy it.
     private var index: [UInt8]
     private var chunkTotals: (elements: Int, bytes: Int)
+    /// Whether the index may have chunks that a command has changed and that are not stored yet.
+    private var hasUnstoredChunks = false
 
     /// The maximum number of bytes of chunks that one command can load. They must fit into one
     /// network frame between nodes.
@@ -39,7 +34,7 @@ package struct ChunkedList: Sendable {
     package init?(_ text: [UInt8]) {
         guard let end = text.firstIndex(of: Self.lineFeed), end < 100,
             let sizes = Self.fields(of: text[...end])?.map({ Int64(decimal: $0) ?? -1 }),
-            sizes.count == 4, sizes.allSatisfy({ $0 >= 0 && $0 < 1 << 40 })
+            (4...5).contains(sizes.count), sizes.allSatisfy({ $0 >= 0 && $0 < 1 << 40 })
         else { return nil }
         let start = end + 1
         guard Int(sizes[0] + sizes[1]) <= text.count - start else { return nil }
@@ -48,6 +43,7 @@ package struct ChunkedList: Sendable {
         head = Array(text[first..<last])
         tail = Array(text[last...])
         chunkTotals = (Int(sizes[2]), Int(sizes[3]))
+        hasUnstoredChunks = sizes.count == 5
     }
 
     /// Returns nil if the value is not a valid chunked list.
@@ -72,6 +68,7 @@ package struct ChunkedList: Sendable {
         var text: [UInt8] = []
         text.reserveCapacity(index.count + head.count + tail.count + 64)
         for size in sizes { text += "\t\(size)".utf8 }
+        if hasUnstoredChunks { text += "\t1".utf8 }
         text.append(Self.lineFeed)
         text += index
         text += head
@@ -89,24 +86,30 @@ package struct ChunkedList: Sendable {
 
     /// The chunks in list order.
     var chunks: [Chunk] {
-        index.split(separator: Self.lineFeed).compactMap { Self.chunk($0) }
+        CollectionTextCodec.lineRanges(in: index).compactMap { Chunk(line: index[$0].dropLast()) }
     }
 
-    private static func chunk(_ line: ArraySlice<UInt8>) -> Chunk? {
-        let fields = line.dropFirst().split(separator: tab)
-        guard fields.count == 3 else { return nil }
-        return Chunk(
-            name: Array(fields[0]), elements: number(fields[1]), bytes: number(fields[2]))
+    /// Replaces the chunk index. Empty chunks are left out.
+    mutating func setChunks(_ chunks: [Chunk]) {
+        let chunks = chunks.filter { $0.elements > 0 }
+        (index, chunkTotals) = ([], (0, 0))
+        hasUnstoredChunks = chunks.contains { !$0.isStored }
+        add(chunks, atHead: true)
     }
 
-    /// Parses decimal digits without validation, for speed: an index can have thousands of numbers.
-    private static func number(_ digits: ArraySlice<UInt8>) -> Int {
-        digits.reduce(0) { $0 &* 10 &+ Int($1 &- UInt8(ascii: "0")) }
+    /// Stores the list in `value`: unchunked if it has no chunks left, and as nil if it is empty.
+    func store(in value: inout StoredValue?) {
+        guard hasChunks else {
+            let text = head + tail
+            value = text.isEmpty ? nil : StoredValue(text, .list, expiry: value?.expiry)
+            return
+        }
+        value?.bytes = text
     }
 
     /// Returns the list's first chunk if `atHead` is set, and otherwise its last chunk.
     func chunk(atHead: Bool) -> Chunk? {
-        Self.chunk(index[line(atHead: atHead)].dropLast())
+        Chunk(line: index[line(atHead: atHead)].dropLast())
     }
 
     /// Returns the byte range of the first or last index line, including its line feed.
@@ -116,7 +119,8 @@ package struct ChunkedList: Sendable {
             : (index.dropLast().lastIndex(of: Self.lineFeed) ?? -1) + 1..<index.count
     }
 
-    var names: [[UInt8]] { chunks.map(\.name) }
+    /// The names of the stored chunks.
+    var names: [[UInt8]] { chunks.filter(\.isStored).map(\.name) }
 
     /// Returns the chunk names listed in `text`, the record under the key of a chunked collection
     /// of any type. A name is the first field of each line that begins with a tab, except the first
@@ -160,8 +164,8 @@ package struct ChunkedList: Sendable {
     }
 
     /// Returns all elements as the text of an unchunked list.
-    func text(with chunks: [[UInt8]: [UInt8]]) -> [UInt8] {
-        names.reduce(head) { $0 + (chunks[$1] ?? []) } + tail
+    func text(with loaded: [[UInt8]: [UInt8]]) -> [UInt8] {
+        chunks.reduce(into: head) { $0 += $1.text(in: loaded) ?? [] } + tail
     }
 
     // MARK: Chunks
@@ -230,9 +234,7 @@ package struct ChunkedList: Sendable {
     private mutating func add(_ chunks: [Chunk], atHead: Bool) {
         var lines: [UInt8] = []
         for chunk in chunks {
-            lines.append(Self.tab)
-            lines += chunk.name
-            lines += "\t\(chunk.elements)\t\(chunk.bytes)\n".utf8
+            chunk.write(to: &lines)
             chunkTotals.elements += chunk.elements
             chunkTotals.bytes += chunk.bytes
         }
@@ -278,29 +280,35 @@ package struct ChunkedList: Sendable {
         default: return ChunkedTable.splitIntoChunks(value, of: key, under: version, size: size)
         }
         var new = ChunkBuilder(of: key, version)
-        let inlineSize = size / 4
+        list.storeChangedChunks(size: size, &new)
         if value.contentType == .list {
-            let text = list.head
-            let end = CollectionTextCodec.end(ofAtLeast: inlineSize, in: text)
-            let start = CollectionTextCodec.start(ofAtLeast: inlineSize, in: text)
-            guard end < start else { return nil }
-            list.add(new.split(text[end..<start], to: size), atHead: true)
-            (list.head, list.tail) = (Array(text[..<end]), Array(text[start...]))
-        } else {
-            if list.head.count > size + inlineSize {
-                let end = CollectionTextCodec.end(ofAtLeast: inlineSize, in: list.head)
-                list.add(new.split(list.head[end...], to: size), atHead: true)
-                list.head.removeSubrange(end...)
-            }
-            if list.tail.count > size + inlineSize {
-                let start = CollectionTextCodec.start(ofAtLeast: inlineSize, in: list.tail)
-                list.add(new.split(list.tail[..<start], to: size), atHead: false)
-                list.tail.removeSubrange(..<start)
-            }
+            let start = CollectionTextCodec.inlineStart(in: list.head, chunkSize: size)
+            list.tail = Array(list.head[start...])
+            list.head.removeSubrange(start...)
+        }
+        if value.contentType == .list || list.head.count > size + size / 4 {
+            let end = CollectionTextCodec.inlineEnd(in: list.head, chunkSize: size)
+            list.add(new.split(list.head[end...], to: size), atHead: true)
+            list.head.removeSubrange(end...)
+        }
+        if list.tail.count > size + size / 4 {
+            let start = CollectionTextCodec.inlineStart(in: list.tail, chunkSize: size)
+            list.add(new.split(list.tail[..<start], to: size), atHead: false)
+            list.tail.removeSubrange(..<start)
         }
         guard !new.all.isEmpty, !new.hasFailed else { return nil }
         return ChunkedWrite(
             value: StoredValue(list.text, .chunkedList, expiry: value.expiry), chunks: new.all)
+    }
+
+    /// Names the unstored chunks. One that has grown to twice `size` is split.
+    private mutating func storeChangedChunks(size: Int, _ new: inout ChunkBuilder) {
+        guard hasUnstoredChunks else { return }
+        setChunks(
+            chunks.flatMap { chunk -> [Chunk] in
+                guard !chunk.isStored, let text = chunk.text(in: [:]) else { return [chunk] }
+                return new.split(text[...], to: text.count < 2 * size ? text.count : size)
+            })
     }
 
     /// Names and collects the new chunks for one write of a collection.
@@ -334,9 +342,7 @@ package struct ChunkedList: Sendable {
                 let chunk = Array(rest.prefix(CollectionTextCodec.end(ofAtMost: size, in: rest)))
                 rest = rest.dropFirst(chunk.count)
                 guard let name = add(chunk, .chunk) else { return [] }
-                chunks.append(
-                    Chunk(
-                        name: name, elements: CollectionTextCodec.count(chunk), bytes: chunk.count))
+                chunks.append(Chunk(name: name, text: chunk))
             }
             return chunks
         }
@@ -344,11 +350,17 @@ package struct ChunkedList: Sendable {
 }
 
 extension CollectionTextCodec {
-    /// Returns the end of the shortest run of leading lines that has at least `bytes` bytes.
-    fileprivate static func end(ofAtLeast bytes: Int, in text: [UInt8]) -> Int {
-        var end = min(bytes, text.count)
-        while end < text.count, end > 0, text[end - 1] != lineFeed { end += 1 }
-        return end
+    /// Returns the end of the leading lines that stay in a list's root record: a quarter of a
+    /// chunk, but no line that would make them larger than a chunk.
+    fileprivate static func inlineEnd(in text: [UInt8], chunkSize: Int) -> Int {
+        let line = lineRanges(in: text).first { $0.upperBound >= chunkSize / 4 }
+        return line.map { $0.upperBound > chunkSize ? $0.lowerBound : $0.upperBound } ?? text.count
+    }
+
+    /// Returns the start of the trailing lines that stay in the root record, as in `inlineEnd`.
+    fileprivate static func inlineStart(in text: [UInt8], chunkSize: Int) -> Int {
+        let start = start(ofAtLeast: chunkSize / 4, in: text)
+        return text.count - start > chunkSize ? end(ofFirst: 1, in: text, from: start) : start
     }
 
     /// Returns the start of the shortest run of trailing lines that has at least `bytes` bytes.

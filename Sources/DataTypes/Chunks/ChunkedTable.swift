@@ -35,7 +35,7 @@ struct ChunkedTable: Hashable, Sendable {
     }
 
     /// Creates a table from the text of an unchunked collection. Its chunks are not stored yet.
-    private init(_ type: ContentType, _ text: [UInt8]) {
+    init(_ type: ContentType, _ text: [UInt8]) {
         self.type = type
         byName = ChunkIndex(text)
         if type == .sortedSet { byScore = ChunkIndex(text) }
@@ -96,7 +96,8 @@ struct ChunkedTable: Hashable, Sendable {
             table = ChunkedTable(value.contentType, text)
         }
         let isNew = value.contentType != table.type.chunked
-        let targetSize = max(size / 8, targetChunkSize(of: table.byName.bytes))
+        let bytes = max(table.byName.bytes, table.byScore.bytes)
+        let targetSize = max(size / 8, targetChunkSize(of: bytes))
         table.byName.split(to: targetSize)
         table.byScore.split(to: targetSize)
         // Chunking gains nothing if a single element makes up almost the entire collection.
@@ -126,43 +127,55 @@ struct ChunkedTable: Hashable, Sendable {
         let after = Dictionary(new.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
         let removed = old.filter { after[$0.member] != $0.score }
         let added = new.filter { before[$0.member] != $0.score }
-        for member in removed + added {
-            _ = byName.text(byName.index(of: NameHashSortKey(member.member)), &loadedChunks)
-            _ = byScore.text(byScore.index(of: member), &loadedChunks)
+        var changed = self
+        changed.updateByName(removing: removed, adding: added, &loadedChunks)
+        changed.updateByScore(removing: removed, adding: added, &loadedChunks)
+        if loadedChunks.missing.isEmpty { self = changed }
+    }
+
+    /// Rewrites each affected chunk of `byName` once.
+    private mutating func updateByName(
+        removing removed: [ScoredMember], adding added: [ScoredMember],
+        _ loadedChunks: inout LoadedChunks
+    ) {
+        let names = Dictionary(grouping: removed.map(\.member)) {
+            byName.index(of: NameHashSortKey($0))
         }
-        guard loadedChunks.missing.isEmpty else { return }
-        for member in added where loadedChunks.missing.isEmpty {
-            set(member.member, to: CollectionTextCodec.encode([member.element]), &loadedChunks)
-            let index = byScore.index(of: member)
-            var text = byScore.text(index, &loadedChunks)
-            let position = CollectionTextCodec.firstLine(in: text) {
-                ScoredMember(CollectionTextCodec.element($0)) < member
-            }
-            text.insert(contentsOf: CollectionTextCodec.encode([member.element]), at: position)
-            byScore.set(index, to: text)
-        }
-        // Removing a member can empty its chunk, whose range then passes to the previous chunk.
-        // That chunk may not be loaded, so stop as soon as one is missing.
-        for member in removed where loadedChunks.missing.isEmpty {
-            if after[member.member] == nil { set(member.member, to: [], &loadedChunks) }
-            let index = byScore.index(of: member)
-            var text = byScore.text(index, &loadedChunks)
-            let start = CollectionTextCodec.firstLine(in: text) {
-                ScoredMember(CollectionTextCodec.element($0)) < member
-            }
-            text.removeSubrange(start..<CollectionTextCodec.end(ofFirst: 1, in: text, from: start))
-            byScore.set(index, to: text)
+        let new = Dictionary(grouping: added) { byName.index(of: NameHashSortKey($0.member)) }
+        // Update in reverse order, because removing an empty chunk shifts the later indexes.
+        for index in Set(names.keys).union(new.keys).sorted(by: >) {
+            let old = byName.text(index, &loadedChunks)
+            guard loadedChunks.missing.isEmpty else { continue }
+            let kept = CollectionTextCodec.partition(old, byNames: names[index] ?? []).others
+            let lines = CollectionTextCodec.encode(new[index, default: []].map(\.element))
+            byName.set(index, to: kept + lines)
         }
     }
 
-    /// Replaces an element's line in `byName`. An empty line removes the element.
-    private mutating func set(_ name: [UInt8], to line: [UInt8], _ loadedChunks: inout LoadedChunks)
-    {
-        let index = byName.index(of: NameHashSortKey(name))
-        var text = byName.text(index, &loadedChunks)
-        let old = CollectionTextCodec.line(of: name, in: text) ?? text.count..<text.count
-        text.replaceSubrange(old, with: line)
-        byName.set(index, to: text)
+    /// Rewrites each affected chunk of `byScore` once.
+    mutating func updateByScore(
+        removing removed: [ScoredMember], adding added: [ScoredMember],
+        _ loadedChunks: inout LoadedChunks
+    ) {
+        let changes =
+            removed.map { (member: $0, isAdded: false) } + added.map { (member: $0, isAdded: true) }
+        let byChunk = Dictionary(grouping: changes.sorted { $0.member < $1.member }) {
+            byScore.index(of: $0.member)
+        }
+        for (index, changes) in byChunk.sorted(by: { $0.key > $1.key }) {
+            let old = byScore.text(index, &loadedChunks)
+            guard loadedChunks.missing.isEmpty else { continue }
+            var (text, start) = ([UInt8](), 0)
+            for (member, isAdded) in changes {
+                let end = CollectionTextCodec.firstLine(in: old, from: start) {
+                    ScoredMember(CollectionTextCodec.element($0)) < member
+                }
+                text += old[start..<end]
+                if isAdded { text += CollectionTextCodec.encode([member.element]) }
+                start = isAdded ? end : CollectionTextCodec.end(ofFirst: 1, in: old, from: end)
+            }
+            byScore.set(index, to: text + old[start...])
+        }
     }
 
     /// Returns the lines of the members with the given ranks, in score order.

@@ -83,31 +83,35 @@ extension AtomicCommand {
         }
     }
 
-    /// Runs the command on only the chunks that can contain the given elements.
+    /// Runs the command on a collection that holds only the given elements, and writes the result
+    /// back. If they all belong to one chunk, it runs on that chunk, which also removes the expired
+    /// fields there.
     private func apply(
         toElements names: [[UInt8]], of table: inout ChunkedTable,
         _ loadedChunks: inout LoadedChunks,
         _ context: Context
     ) -> CommandReply {
-        let positions = Set(names.map { table.byName.index(of: NameHashSortKey($0)) }).sorted()
-        let old = positions.map { table.byName.text($0, &loadedChunks) }
+        let namesByChunk = Dictionary(grouping: Set(names)) {
+            table.byName.index(of: NameHashSortKey($0))
+        }
+        let positions = namesByChunk.keys.sorted()
+        let texts = positions.map { table.byName.text($0, &loadedChunks) }
         guard loadedChunks.missing.isEmpty else { return .null }
-        let text = Array(old.joined())
+        let parts = zip(positions, texts).map { position, text in
+            positions.count == 1
+                ? (named: text, others: [])
+                : CollectionTextCodec.partition(text, byNames: namesByChunk[position] ?? [])
+        }
+        let text = Array(parts.map(\.named).joined())
         var subset = text.isEmpty ? nil : StoredValue(text, table.type)
         let reply = apply(to: &subset, context)
         let new = subset?.bytes ?? []
         guard new != text else { return reply }
-        if let position = positions.first, positions.count == 1 {
-            table.byName.set(position, to: new)
-            return reply
-        }
-        let elements = Dictionary(grouping: CollectionTextCodec.decode(new)) {
-            table.byName.index(of: NameHashSortKey($0))
-        }
+        let lines = positions.count == 1 ? [positions[0]: new] : table.byName.linesByChunk(new)
         // Update in reverse order, because removing an empty chunk shifts the later indexes.
-        for (position, old) in zip(positions, old).reversed() {
-            let new = CollectionTextCodec.encode(elements[position] ?? [])
-            if new != old { table.byName.set(position, to: new) }
+        for (position, part) in zip(positions, parts).reversed() {
+            let new = lines[position] ?? []
+            if new != part.named { table.byName.set(position, to: part.others + new) }
         }
         return reply
     }
@@ -199,8 +203,6 @@ extension AtomicCommand {
         }
         guard let before = value?.reassembled() else { return .null }
         var all: StoredValue? = before
-        var context = context
-        context.maxValueSize = max(context.maxValueSize, ChunkedList.maxLoadSize)
         let reply = apply(to: &all, context)
         if all != before { value = all }
         return reply

@@ -55,6 +55,16 @@ extension CollectionTextCodec {
         return index
     }
 
+    /// Returns the byte range of each line, including its line feed.
+    static func lineRanges(in lines: [UInt8]) -> some Sequence<Range<Int>> {
+        sequence(state: 0) { (start: inout Int) -> Range<Int>? in
+            guard start < lines.count else { return nil }
+            let line = start..<min(feed(in: unsafe lines.span.bytes, from: start) + 1, lines.count)
+            start = line.upperBound
+            return line
+        }
+    }
+
     /// Returns the offset just past the first `count` lines from `start`.
     static func end(ofFirst count: Int, in lines: [UInt8], from start: Int = 0) -> Int {
         let text = unsafe lines.span.bytes
@@ -106,6 +116,21 @@ extension CollectionTextCodec {
 
     static func element(_ line: ArraySlice<UInt8>) -> CollectionElement {
         decode(Array(line)).first ?? CollectionElement([])
+    }
+
+    /// Separates the lines of the elements with the given names, which are distinct, from the other
+    /// lines. Both keep their order.
+    static func partition(
+        _ lines: [UInt8], byNames names: [[UInt8]]
+    ) -> (named: [UInt8], others: [UInt8]) {
+        let found = names.compactMap { line(of: $0, in: lines) }
+        var (named, others, start) = ([UInt8](), [UInt8](), 0)
+        for line in found.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+            others += lines[start..<line.lowerBound]
+            named += lines[line]
+            start = line.upperBound
+        }
+        return (named, others + lines[start...])
     }
 
     /// Returns the byte range of the named element's line, including its line feed, or nil if there

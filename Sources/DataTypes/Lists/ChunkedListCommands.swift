@@ -22,14 +22,13 @@ extension AtomicCommand {
             return .error("ERR the list is corrupt: its chunk index is invalid")
         }
         switch (name, arguments.count) {
-        case ("llen", 1): return .count(list.count)
+        case ("llen", _): return .count(list.count)
         case ("lpush", 2...), ("lpushx", 2...), ("rpush", 2...), ("rpushx", 2...):
             let isAtHead = arguments[0][0] == UInt8(ascii: "l")
             let new = arguments.dropFirst().map { CollectionElement($0) }
             let lines = CollectionTextCodec.encode(isAtHead ? new.reversed() : new)
-            guard list.head.count + list.tail.count + lines.count <= context.maxValueSize else {
-                return .error(
-                    "ERR the elements exceed the size limit (max-value-size); nothing was written")
+            do throws(CommandFailure) { try StoredValue.checkElements(in: lines, context) } catch {
+                return .error(error.text)
             }
             if isAtHead {
                 list.head.insert(contentsOf: lines, at: 0)
@@ -39,29 +38,35 @@ extension AtomicCommand {
             value?.bytes = list.text
             return .count(list.count)
         case ("lpop", 1), ("rpop", 1): return pop(1, from: &list, in: &value, context)
-        case ("lpop", 2), ("rpop", 2):
+        case ("lpop", 2...), ("rpop", 2...):
             guard let count = Int64(decimal: arguments[1]), count > 0 else { break }
             return pop(Int(clamping: count), from: &list, in: &value, context)
-        case ("lrange", 3):
+        case ("lrange", 3...):
             guard let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
             else {
                 break
             }
             return range(Self.clampedRange(first, last, of: list.count), of: list, &value, context)
-        case ("lindex", 2):
+        case ("lindex", 2...):
             guard let index = Int64(decimal: arguments[1]) else { break }
             let elements = range(
                 Self.clampedRange(index, index, of: list.count), of: list, &value, context)
+            if case .error = elements { return elements }
             return elements.elements.first ?? .null
-        case ("ltrim", 3):
+        case ("ltrim", 3...):
             guard let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
             else {
                 break
             }
             return trim(&list, to: Self.clampedRange(first, last, of: list.count), &value)
+        case ("lset", _), ("linsert", _), ("lrem", _), ("lpos", _):
+            return search(list, in: &value, context)
+        case ("dump", _): return dump(list, in: &value, context)
         default: break
         }
-        return apply(toEntire: list, in: &value, context)
+        // The arguments are invalid or select nothing, so the reply is the same for every list.
+        var anyList: StoredValue? = StoredValue([CollectionTextCodec.lineFeed], .list)
+        return applyToAllElements(of: &anyList, context)
     }
 
     private func pop(
@@ -71,15 +76,14 @@ extension AtomicCommand {
         while CollectionTextCodec.count(atHead ? list.head : list.tail) < count,
             let chunk = list.chunk(atHead: atHead)
         {
-            guard let text = value?.loadedChunks[chunk.name] else {
+            guard let text = chunk.text(in: value?.loadedChunks ?? [:]) else {
                 value?.missingChunks = [chunk.name]
                 return .null
             }
             list.inlineChunk(atHead: atHead, text)
         }
         guard list.hasChunks else {
-            let text = list.head + list.tail
-            value = text.isEmpty ? nil : StoredValue(text, .list, expiry: value?.expiry)
+            list.store(in: &value)
             return apply(to: &value, context)
         }
         var end: StoredValue? = StoredValue(atHead ? list.head : list.tail, .list)
@@ -103,7 +107,7 @@ extension AtomicCommand {
         ] {
             var remaining = list.dropChunks(dropped, atHead: atHead)
             if remaining > 0, let chunk = list.chunk(atHead: atHead) {
-                guard let text = value?.loadedChunks[chunk.name] else {
+                guard let text = chunk.text(in: value?.loadedChunks ?? [:]) else {
                     value?.missingChunks = [chunk.name]
                     return .null
                 }
@@ -114,11 +118,7 @@ extension AtomicCommand {
             // the list's other end.
             if remaining > 0 { list.dropFromOppositeEnd(remaining, atHead: atHead) }
         }
-        if list.hasChunks {
-            value?.bytes = list.text
-        } else {
-            value = StoredValue(list.head + list.tail, .list, expiry: value?.expiry)
-        }
+        list.store(in: &value)
         return .ok
     }
 
@@ -146,7 +146,7 @@ extension AtomicCommand {
         take(CollectionTextCodec.count(list.head), list.head.count) { list.head }
         for chunk in list.chunks {
             take(chunk.elements, chunk.bytes) {
-                let lines = value?.loadedChunks[chunk.name]
+                let lines = chunk.text(in: value?.loadedChunks ?? [:])
                 if lines == nil { missingChunks.append(chunk.name) }
                 return lines
             }
@@ -163,19 +163,13 @@ extension AtomicCommand {
         return AtomicCommand(arguments).apply(to: &subset, context)
     }
 
-    /// Loads all chunks and runs the command on the reassembled list. This is the fallback for all
-    /// other commands.
-    private func apply(
-        toEntire list: ChunkedList, in value: inout StoredValue?, _ context: Context
+    private func dump(
+        _ list: ChunkedList, in value: inout StoredValue?, _ context: Context
     ) -> CommandReply {
         guard list.bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(list.bytes) }
         guard let text = value?.reassembledText(list) else { return .null }
-        var all: StoredValue? = StoredValue(text, .list, expiry: value?.expiry)
-        var context = context
-        context.maxValueSize = max(context.maxValueSize, ChunkedList.maxLoadSize)
-        let reply = apply(to: &all, context)
-        if all?.bytes != text { value = all }
-        return reply
+        var all: StoredValue? = StoredValue(text, .list)
+        return applyToAllElements(of: &all, context)
     }
 
     static func loadLimitError(_ bytes: Int) -> CommandReply {

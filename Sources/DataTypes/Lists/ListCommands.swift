@@ -155,26 +155,9 @@ extension AtomicCommand {
 
     /// Implements `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]`.
     private static let findPositions: Handler = { (value, arguments, _) throws(CommandFailure) in
-        let name = try arguments[1]
-        var (rank, count, maxLength): (Int, Int?, Int) = (1, nil, 0)
-        for index in stride(from: 2, to: arguments.count, by: 2) {
-            let number = try arguments.count(index + 1)
-            switch try arguments.option(index) {
-            case "RANK": rank = number
-            case "COUNT" where number >= 0: count = number
-            case "MAXLEN" where number >= 0: maxLength = number
-            default: throw .syntax
-            }
-        }
-        guard rank != 0, rank > -Int.max else {
-            throw CommandFailure(text: "ERR RANK can't be zero")
-        }
         let elements = try elements(value, .list)
-        var positions = Array(elements.indices)
-        if rank < 0 { positions.reverse() }
-        if maxLength > 0 { positions = Array(positions.prefix(maxLength)) }
-        let found = positions.filter { elements[$0].name == name }.dropFirst(abs(rank) - 1)
-        guard let count else { return found.first.map { .count($0) } ?? .null }
-        return .array(found.prefix(count == 0 ? .max : count).map { .count($0) })
+        var search = try PositionSearch(arguments, length: elements.count)
+        search.visit(elements)
+        return search.reply
     }
 }

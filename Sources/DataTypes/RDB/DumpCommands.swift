@@ -17,6 +17,10 @@ extension AtomicCommand {
             "Same as RESTORE. MIGRATE sends it from a server in cluster mode.", restore),
     ]
 
+    /// The maximum size in bytes of a value that RESTORE decodes. The node serves nothing else
+    /// while it decodes, and holds the value several times.
+    private static let maxRestoredSize = 64 << 20
+
     /// Implements `RESTORE key TTL PAYLOAD [REPLACE] [ABSTTL] [IDLETIME N] [FREQ N]`.
     private static let restore: Handler = {
         (value, arguments, context) throws(CommandFailure) in
@@ -44,7 +48,7 @@ extension AtomicCommand {
         var restored: StoredValue?
         let payload = try arguments[2]
         do throws(RedisDump.DecodingError) {
-            restored = try RedisDump.decode(payload, maxSize: context.maxValueSize)
+            restored = try RedisDump.decode(payload, maxSize: maxRestoredSize)
         } catch {
             throw CommandFailure(text: error.text)
         }

@@ -47,8 +47,8 @@ struct RedisDump {
                 "ERR DUMP payload has RDB type \(code), which is not supported"
             case .malformed: "ERR Bad data format"
             case .tooLarge(let limit):
-                "ERR the restored value would exceed the limit of \(limit) bytes"
-                    + " (max-value-size); nothing was written"
+                "ERR the value in the DUMP payload has more than \(limit) bytes, the limit for"
+                    + " RESTORE; nothing was written"
             }
         }
     }
@@ -106,9 +106,15 @@ struct RedisDump {
         return bytes.bytes
     }
 
+    /// Writes a length in the shortest of the 6-bit, 14-bit and 32-bit encodings.
     private static func write(count: Int, to bytes: inout ByteWriter) {
-        bytes.write(UInt8(0x80))
-        bytes.write(UInt32(count).byteSwapped)
+        switch count {
+        case ..<(1 << 6): bytes.write(UInt8(count))
+        case ..<(1 << 14): bytes.write(UInt16(0x4000 | count).byteSwapped)
+        default:
+            bytes.write(UInt8(0x80))
+            bytes.write(UInt32(count).byteSwapped)
+        }
     }
 
     private static func write(_ text: [UInt8], to bytes: inout ByteWriter) {

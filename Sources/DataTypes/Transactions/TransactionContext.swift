@@ -81,7 +81,7 @@ package struct TransactionContext: Sendable {
             var value = try stored(key)
             let chunks = try loadedChunks(of: value, Key(key))
             value?.loadedChunks = chunks
-            let reply = AtomicCommand(arguments).apply(inBatchTo: &value, context)
+            let reply = AtomicCommand(arguments).apply(inBatchTo: &value, context.on(Key(key)))
             if let missingChunks = value?.missingChunks, !missingChunks.isEmpty {
                 missingInput = .keys(
                     missingChunks.map { InternalKey.chunk($0, of: Key(key)) })
@@ -165,11 +165,7 @@ package struct TransactionContext: Sendable {
     }
 
     mutating func set(_ key: [UInt8], to value: StoredValue?) throws(CommandFailure) {
-        guard value?.isLarger(than: context.maxValueSize) != true else {
-            throw CommandFailure(
-                text: "ERR the value would exceed the limit of \(context.maxValueSize) bytes"
-                    + " (max-value-size)")
-        }
+        try value?.checkSize(context.on(Key(key)))
         _ = try stored(key)
         update(Key(key), to: value)
     }

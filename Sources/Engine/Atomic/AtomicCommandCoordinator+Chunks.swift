@@ -13,6 +13,8 @@ struct PaxosRoundChunkState {
     var reading: Set<[UInt8]> = []
     /// Number of chunk writes in flight.
     var outstanding = 0
+    /// New chunks whose writes have not started. One starts whenever another finishes.
+    var unsent: [Record] = []
     /// The collection's main record, which is written after its new chunks.
     var mainRecord: Record?
     /// Names of the chunks that the new main record no longer references.
@@ -124,10 +126,14 @@ extension AtomicCommandCoordinator {
                 replies: queues[key]?.round?.forwardedReplies ?? [], admission: admission)
         }
         queues[key]?.round?.chunks.mainRecord = mainRecord
-        queues[key]?.round?.chunks.outstanding = records.count
-        for chunk in records {
+        // Chunks that do not fit into a peer's output buffer would be dropped.
+        var (space, count) = (context.limits.maxPeerOutputBytes / 4, 0)
+        while space >= 0, let chunk = records.popLast() {
             context.write(chunk, for: .chunk(chunk.key, ballot), admission: admission)
+            (space, count) = (space - chunk.key.bytes.count - chunk.value.count, count + 1)
         }
+        queues[key]?.round?.chunks.outstanding = count
+        queues[key]?.round?.chunks.unsent = records
     }
 
     mutating func handleChunkWrite(
@@ -140,6 +146,11 @@ extension AtomicCommandCoordinator {
         if outcome.mayHaveStored { queues[collection]?.round?.chunks.added.append(name) }
         if let failure = outcome.chunkFailure(context) {
             queues[collection]?.round?.chunks.failure = failure
+            queues[collection]?.round?.chunks.unsent = []
+        }
+        if let next = queues[collection]?.round?.chunks.unsent.popLast() {
+            let admission = queues[collection]?.round?.admission ?? .ordinary
+            return context.write(next, for: .chunk(next.key, ballot), admission: admission)
         }
         queues[collection]?.round?.chunks.outstanding -= 1
         guard let round = queues[collection]?.round, round.chunks.outstanding == 0,

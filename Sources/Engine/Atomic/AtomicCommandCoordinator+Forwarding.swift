@@ -19,7 +19,8 @@ extension AtomicCommandCoordinator {
             return sendReply(requester, .failure(failure), &context, &replica)
         }
         guard let proposer = proposer(of: partition, context, replica) else { return }
-        guard proposer != context.id else {
+        // Any node may propose, so a command that is too large to forward is proposed here.
+        guard proposer != context.id, ForwardCommandMessage.fitsInFrame(command, on: key) else {
             let queued = QueuedCommand(
                 command: command, requester: requester, deadline: deadline)
             return propose(queued, on: key, &context, &replica)

@@ -93,6 +93,8 @@ extension AtomicCommandCoordinator {
     /// Maximum size in bytes of a value on which `predictsWrite` does a dry run. Evaluating
     /// commands twice costs too much for larger values.
     private static let maxDryRunSize = 4 << 10
+    /// Maximum size in bytes of a command of which `predictsWrite` does a dry run.
+    private static let maxDryRunCommandSize = 64 << 10
 
     /// Predicts from the local copy whether the batch will change the key, and so needs a promise.
     /// A wrong prediction costs one round trip.
@@ -105,6 +107,7 @@ extension AtomicCommandCoordinator {
         let partition = Partition(of: key)
         guard replica.state(of: partition, context).countsForQuorum else { return true }
         if replica.valueLength(of: key, partition) > Self.maxDryRunSize { return true }
+        if batch.contains(where: { $0.command.size > Self.maxDryRunCommandSize }) { return true }
         let stored = replica.loadRecord(key, partition, &context)
         var value = stored.flatMap { $0.isLive(at: context.now.wall) ? StoredValue($0) : nil }
         let version = stored?.version ?? .zero
@@ -116,7 +119,8 @@ extension AtomicCommandCoordinator {
         _ context: inout NodeContext
     ) -> (replies: [CommandReply], hasChanged: Bool) {
         var commandContext = AtomicCommand.Context(
-            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version)
+            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version
+        ).on(key)
         let before = value
         var missingChunks = StoredValue.MissingChunkCollector(value)
         value?.prepare(forCommands: batch.count)

@@ -10,6 +10,12 @@ struct ForwardCommandMessage: DecodablePeerMessage {
 
     init(_ command: AtomicCommand, on key: Key) { (self.command, self.key) = (command, key) }
 
+    /// Whether the message certainly fits into a frame. A length prefix has at most 5 bytes.
+    static func fitsInFrame(_ command: AtomicCommand, on key: Key) -> Bool {
+        let size = command.size + key.bytes.count + 5 * (command.arguments.count + 4)
+        return size <= FrameHeader.maxFrameSize - FrameHeader.size
+    }
+
     func encoded() -> [UInt8] { Request.atomic(key, command).encoded() }
 
     init?(decoding body: UnsafeRawBufferPointer) {

@@ -1,7 +1,7 @@
 /// Size limits for a RESP command. Declared lengths are checked before the data is buffered.
 package struct RESPLimits: Hashable, Sendable {
     package var maxArguments: Int
-    /// The maximum size of one argument, in bytes.
+    /// The maximum size of one argument, in bytes. The payload of RESTORE is exempt.
     package var maxBulkLength: Int
     /// The maximum size of an entire command, in bytes.
     package var maxCommandLength: Int
@@ -161,8 +161,9 @@ extension RESPCommandDecoder {
                     base, from: offset &+ 1, to: end)
             else { return handleUnparsedLength(base, offset, end) }
             let next = start &+ count &+ 2
-            guard count >= 0, count <= limits.maxBulkLength, next <= limits.maxCommandLength else {
-                return reject(argument: count, end: next)
+            let fits = count <= limits.maxBulkLength || isAtRestorePayload(base)
+            guard count >= 0, fits, next <= limits.maxCommandLength else {
+                return reject(argument: count, end: next, fits: fits)
             }
             guard next <= end else { return wait(at: offset, for: next) }
             guard base[next &- 2] == UInt8(ascii: "\r"), base[next &- 1] == UInt8(ascii: "\n")
@@ -183,7 +184,17 @@ extension RESPCommandDecoder {
         return .invalid(.invalidBulkLength)
     }
 
-    private mutating func reject(argument count: Int, end: Int) -> RESPCommandDecodeResult {
+    /// Whether the next argument is the payload of RESTORE or RESTORE-ASKING.
+    @inline(never)
+    private func isAtRestorePayload(_ base: UnsafeMutablePointer<UInt8>) -> Bool {
+        guard used - first == 3, table[first].count >= 7 else { return false }
+        let name = UnsafeBufferPointer(start: base + Int(table[first].offset), count: 7)
+        return name.elementsEqual("restore".utf8) { $0 | 0x20 == $1 }
+    }
+
+    private mutating func reject(argument count: Int, end: Int, fits: Bool)
+        -> RESPCommandDecodeResult
+    {
         guard count >= 0, count <= RESPLimits.protocolMaxBulkLength else {
             return .invalid(.invalidBulkLength)
         }
@@ -191,9 +202,7 @@ extension RESPCommandDecoder {
         remainingArguments -= 1
         position = end
         isSkipping = true
-        return .tooLarge(
-            count > limits.maxBulkLength
-                ? .argument(count) : .command(limit: limits.maxCommandLength))
+        return .tooLarge(fits ? .command(limit: limits.maxCommandLength) : .argument(count))
     }
 
     /// Returns how many leading bytes belong to the oversized command; the caller consumes them.

@@ -1,0 +1,68 @@
+package import GrepvineDistCore
+
+/// The maximum value size as it applies to collections (design decision 0066). A collection is
+/// split into chunks when it is written, so the limit applies to what cannot be split: an element.
+extension StoredValue {
+    /// Throws if the value cannot be stored within the maximum value size.
+    func checkSize(_ context: AtomicCommand.Context) throws(CommandFailure) {
+        // Commands on these types check the elements that they add.
+        guard contentType != .chunkedList, !contentType.isChunkedTable else { return }
+        let limit = context.maxValueSize
+        guard isLarger(than: limit) else { return }
+        let text = bytes
+        guard contentType.isCollection, context.allowsChunks else {
+            throw .tooLarge("the value", text.count, limit: limit)
+        }
+        guard contentType.unchunked == .stream else {
+            return try Self.checkElements(in: text, context)
+        }
+        // The root record holds the groups and their consumers together with the newest entry.
+        var (metadata, longest) = (0, 0)
+        for line in CollectionTextCodec.lineRanges(in: text) {
+            if text[line].first == UInt8(ascii: "@"), line.count > 1,
+                !(48...57).contains(text[line.lowerBound + 1])
+            {
+                metadata += line.count
+            } else {
+                longest = max(longest, line.count)
+            }
+        }
+        guard metadata + longest > limit else { return }
+        let subject = longest > limit ? "an entry" : "the consumer groups and the largest entry"
+        throw .tooLarge(subject, longest > limit ? longest : metadata + longest, limit: limit)
+    }
+
+    /// Throws if a line of a collection's text exceeds the maximum value size.
+    static func checkElements(
+        in text: [UInt8], _ context: AtomicCommand.Context
+    ) throws(CommandFailure) {
+        let limit = context.maxValueSize
+        guard text.count > limit,
+            let line = CollectionTextCodec.lineRanges(in: text).first(where: { $0.count > limit })
+        else { return }
+        throw .tooLarge("an element", line.count, limit: limit)
+    }
+}
+
+extension CommandFailure {
+    fileprivate static func tooLarge(_ subject: String, _ size: Int, limit: Int) -> CommandFailure {
+        CommandFailure(
+            text: "ERR \(subject) would have \(size) bytes, the limit is \(limit)"
+                + " (max-value-size); nothing was written")
+    }
+}
+
+extension AtomicCommand.Context {
+    /// The maximum length of a key whose collection can be chunked. A chunk's key contains the
+    /// collection's key and must itself be a valid key.
+    private static let maxChunkedKeyLength = 65_400
+
+    /// Returns the context for a command on `key`.
+    package func on(_ key: Key) -> Self {
+        var context = self
+        context.allowsChunks = Self.allowsChunks(key)
+        return context
+    }
+
+    static func allowsChunks(_ key: Key) -> Bool { key.bytes.count <= maxChunkedKeyLength }
+}
