@@ -194,7 +194,7 @@ extension Client {
     }
 
     @discardableResult
-    private func execute(
+    package func execute(
         _ command: AtomicCommand, on key: some GrepvineKeyConvertible, _ timeout: Duration?
     ) async throws(Failure) -> (reply: CommandReply, version: Version) {
         let key = try validate(key)

@@ -46,7 +46,9 @@ extension Client {
                 .outcome(of: read.command, on: key), of: .owner(Partition(of: key)),
                 timeout: timeout)
             if reply == CollectionPage.staleRoot { return nil }
-            if reply == CollectionPage.invalidRoot { return root }
+            if reply == CollectionPage.invalidRoot {
+                throw Failure(.badResponse, "the chunk index of collection \(key) is corrupt")
+            }
             if case .error(let text) = reply {
                 throw Failure(.badResponse, "the node cannot reassemble collection \(key): \(text)")
             }

@@ -39,7 +39,7 @@ extension AtomicCommand {
 
     private static let handlers: [String: Handler] = Dictionary(
         uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [
-            ("together", batchHandler),
+            ("together", batchHandler), (CollectionUpload.commandName, uploadHandler),
         ])
 
     package static func isKnown(_ name: String) -> Bool { handlers[name] != nil }

@@ -81,21 +81,71 @@ extension ClusterTests {
             }
         }
 
+        /// Changes a byte of the record that contains `text`, so that the node skips it.
+        private static func corrupt(_ text: String, in directory: String) throws {
+            for name in try FileManager.default.contentsOfDirectory(atPath: directory) {
+                let file = URL(fileURLWithPath: directory + "/" + name)
+                var bytes = try Data(contentsOf: file)
+                guard let range = bytes.range(of: Data(text.utf8)) else { continue }
+                bytes[range.lowerBound] ^= 1
+                try bytes.write(to: file)
+            }
+        }
+
+        @Test("a chunked collection of each type is restored with its expiry and database")
+        func chunkedCollections() async throws {
+            try await ProcessCluster.run(1) { cluster in
+                let redis = try cluster.redis(0)
+                let names = (0..<200).map { "\($0)" + String(repeating: "x", count: 1000) }
+                let pairs = names.flatMap { ["\($0.count)", $0] }
+                let writes =
+                    [
+                        ["SELECT", "3"], ["HSET", "h"] + pairs.reversed(), ["SADD", "s"] + names,
+                        ["ZADD", "z"] + pairs, ["PEXPIREAT", "s", "4102444800000"],
+                        ["HPEXPIREAT", "h", "4102444800001", "FIELDS", "1", names[5]],
+                    ] + names.map { ["XADD", "x", "*", "f", $0] }
+                    + [
+                        ["XGROUP", "CREATE", "x", "g", "0"],
+                        ["XREADGROUP", "GROUP", "g", "c", "STREAMS", "x", ">"],
+                    ]
+                for write in writes { _ = try redis.call(write) }
+                let reads = [
+                    ["HMGET", "h"] + names, ["SMISMEMBER", "s"] + names, ["PEXPIRETIME", "s"],
+                    ["ZRANGE", "z", "0", "-1", "WITHSCORES"], ["XRANGE", "x", "-", "+"],
+                    ["HPEXPIRETIME", "h", "FIELDS", "1", names[5]], ["XPENDING", "x", "g"],
+                ]
+                let before = try reads.map { try redis.call($0) }
+                let directory = cluster.directory.path + "/backup"
+                let created = try await Self.tool(cluster, "backup", "create", directory)
+                try #require(created.code == 0 && created.output.hasPrefix("4 keys"))
+                try #require(try redis.call("FLUSHALL") == .ok)
+                let restored = try await Self.tool(cluster, "restore", directory)
+                try #require(restored.code == 0, "\(restored.output)")
+                for (read, expected) in zip(reads, before) {
+                    let isSame = try redis.call(read) == expected
+                    #expect(isSame, "\(read[0])")
+                }
+            }
+        }
+
         @Test("a collection with a missing chunk is named, and the other keys are backed up")
         func missingChunk() async throws {
-            try await ProcessCluster.run { cluster in
+            try await ProcessCluster.run(1, starting: false) { cluster in
+                let data = cluster.directory.path + "/data"
+                cluster.plans[0].arguments += ["--data", data, "--fsync", "always"]
+                try await cluster.restart(0)
+                let jobs = (0..<200).map { "job \($0) " + String(repeating: "j", count: 1000) }
+                _ = try cluster.redis(0).call(["RPUSH", "queue"] + jobs)
+                _ = try cluster.redis(0).call("SET", "key:7", "value 7")
+                cluster.kill9(0)
+                try Self.corrupt("job 100 ", in: data + "/records")
+                try await cluster.restart(0)
                 let redis = try cluster.redis(0)
-                try Self.fill(redis)
-                let server = "127.0.0.1:\(cluster.plans[0].port)"
-                let chunks = try await ServerProcess.run(
-                    ServerProcess.binary, ["keys", "--prefix", "queue#", "--server", server])
-                let chunk = try #require(chunks.output.split(separator: "\n").first)
-                try #require(try redis.call("DEL", String(chunk)).integer == 1)
                 let directory = cluster.directory.path + "/backup"
                 let created = try await Self.tool(cluster, "backup", "create", directory)
                 #expect(created.code == 3 && created.output.contains("queue is not in the backup"))
                 let verified = try await Self.tool(cluster, "backup", "verify", directory)
-                #expect(verified.output.contains("506 keys are valid"))
+                #expect(verified.output.contains("all 1 keys are valid"))
                 #expect(verified.code == 3 && verified.output.contains("backup is incomplete"))
                 try #require(try redis.call("FLUSHALL") == .ok)
                 let restored = try await Self.tool(cluster, "restore", directory, "--overwrite")

@@ -29,6 +29,21 @@ extension StoredValue {
         if let expiry, expiry < hash.lastFieldExpiry { return (bytes, expiry) }
         return (hash.text(keyExpiry: expiry), hash.lastFieldExpiry)
     }
+
+    /// Returns an unchunked value without the hash fields that have expired at `time`, or nil if
+    /// nothing is left of it.
+    package func unexpired(at time: WallTime) -> StoredValue? {
+        if let expiry, expiry <= time { return nil }
+        guard contentType == .hash else { return self }
+        let text = bytes
+        var kept: [UInt8] = []
+        for line in CollectionTextCodec.lineRanges(in: text) {
+            let hasExpiry = text[line].count(where: { $0 == CollectionTextCodec.tab }) > 1
+            let fieldExpiry = hasExpiry ? CollectionTextCodec.element(text[line]).expiry : nil
+            if fieldExpiry.map({ $0 > time }) ?? true { kept += text[line] }
+        }
+        return kept.isEmpty ? nil : StoredValue(kept, .hash, expiry: expiry)
+    }
 }
 
 /// The text of a hash in which every field has an expiry.

@@ -17,6 +17,8 @@ package struct RecordFileReport: Sendable {
     package private(set) var values = 0
     package private(set) var tombstones = 0
     package private(set) var metadataRecords = 0
+    /// Number of values that only a node may write, such as chunks. A backup has none.
+    package private(set) var internalValues = 0
     /// File offset of the end of the last record.
     package let usedBytes: Int
     package let size: Int
@@ -52,6 +54,7 @@ package struct RecordFileReport: Sendable {
                 continue
             }
             if record.isTombstone { tombstones += 1 } else { values += 1 }
+            if record.contentType.isInternal { internalValues += 1 }
             latest = max(latest, record.clock)
         }
         self.latest = latest.wall

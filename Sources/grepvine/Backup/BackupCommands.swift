@@ -78,14 +78,14 @@ extension Command {
         do {
             return try await client.get(keys)
         } catch {
-            guard error.code == .conflict else { throw error }
+            guard error.affectsOneKey else { throw error }
         }
         var entries: [Key: Entry] = [:]
         for key in keys {
             do {
                 entries[key] = try await client.get(key)
             } catch {
-                guard error.code == .conflict else { throw error }
+                guard error.affectsOneKey else { throw error }
                 unreadable.append((key, error))
             }
         }
@@ -111,8 +111,13 @@ extension Command {
             }
             return (manifest, reports)
         }
-        let keys = reports.reduce(0) { $0 + $1.values }
+        let keys = reports.reduce(0) { $0 + $1.values - $1.internalValues }
         for report in reports {
+            if report.internalValues > 0 {
+                invocation.console.printMessage(
+                    "grepvine: \(report.path) has chunks or other internal records, which cannot be"
+                        + " restored")
+            }
             for range in report.corruptRanges {
                 invocation.console.printMessage(
                     "grepvine: \(report.path) is corrupt at offset \(range.lowerBound)")
@@ -173,6 +178,11 @@ extension BackupManifest {
             + " \(BenchReport.grouped(Partition.count)) partitions could not be read in full when"
             + " it was created"
     }
+}
+
+extension Failure {
+    /// Whether a read failed because of the key's value, and not because of the cluster.
+    fileprivate var affectsOneKey: Bool { [.conflict, .dataLoss, .badResponse].contains(code) }
 }
 
 extension Record {

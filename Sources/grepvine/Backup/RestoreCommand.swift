@@ -45,13 +45,15 @@ extension Command {
 private struct RestoreRun {
     private static let maxKeys = 256
     private static let maxBytes = 8 << 20
+    /// The number of keys that could not be written that are named on standard error.
+    private static let maxNamedFailures = 20
 
     private let console: Console
     private let manifest: BackupManifest
     private let level: Consistency?
     private let cluster: ClientFactory
     private var progress: TransferProgress
-    private var failedWrites: (count: Int, first: String?) = (0, nil)
+    private var failedWrites = 0
     private var expired = 0
 
     init(_ invocation: Invocation, _ manifest: BackupManifest) {
@@ -65,17 +67,24 @@ private struct RestoreRun {
     }
 
     mutating func run(_ files: [String], _ client: Client) async throws -> ExitCode {
-        for path in files { try await restore(path, client) }
+        do {
+            for path in files { try await restore(path, client) }
+        } catch {
+            console.errors.write(progress.clearLineSequence)
+            console.printMessage(
+                "grepvine: the restore stopped after \(BenchReport.grouped(progress.itemCount)) of"
+                    + " \(BenchReport.grouped(manifest.keys)) keys; run it again with --overwrite")
+            throw error
+        }
         console.errors.write(progress.clearLineSequence)
         let missing = manifest.keys - progress.itemCount - expired
-        if let first = failedWrites.first {
+        if failedWrites > 0 {
             console.printMessage(
-                "grepvine: failed to write \(BenchReport.grouped(failedWrites.count)) keys:"
-                    + " \(first)"
-            )
+                "grepvine: failed to write \(BenchReport.grouped(failedWrites)) keys; remove the"
+                    + " cause and run the restore again with --overwrite")
         }
-        if missing > failedWrites.count {
-            let (count, all) = (missing - failedWrites.count, manifest.keys)
+        if missing > failedWrites {
+            let (count, all) = (missing - failedWrites, manifest.keys)
             console.printMessage(
                 "grepvine: \(BenchReport.grouped(count)) of \(BenchReport.grouped(all))"
                     + " keys are corrupt in the backup")
@@ -96,8 +105,9 @@ private struct RestoreRun {
         }
         guard let file else { return }
         var records = file.records.records
-        let level = level
-        try await withThrowingTaskGroup(of: (size: Int, failure: Failure?).self) { group in
+        let writer = RestoreWriter(client: client, level: level)
+        try await withThrowingTaskGroup(of: (key: Key, size: Int, failure: Failure?).self) {
+            group in
             var (inFlight, bytes) = (0, 0)
             var isExhausted = false
             while !isExhausted || inFlight > 0 {
@@ -108,20 +118,25 @@ private struct RestoreRun {
                         isExhausted = true
                         break
                     }
-                    if let expiry = record.expiry, expiry <= SystemClock.now().wall {
+                    let stored = StoredValue(
+                        recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
+                    guard let value = stored.unexpired(at: SystemClock.now().wall) else {
                         expired += 1
                         continue
                     }
+                    let (key, size) = (record.key, record.value.count)
                     inFlight += 1
-                    bytes += record.value.count
-                    group.addTask {
-                        await (record.value.count, client.failure(writing: record, at: level))
-                    }
+                    bytes += size
+                    group.addTask { await (key, size, writer.failure(writing: value, to: key)) }
                 }
-                guard let (size, failure) = try await group.next() else { continue }
+                guard let (key, size, failure) = try await group.next() else { continue }
                 inFlight -= 1
                 bytes -= size
-                if let failure { try recordFailure(failure) } else { progress.add(bytes: size) }
+                if let failure {
+                    try recordFailure(failure, of: key)
+                } else {
+                    progress.add(bytes: size)
+                }
                 console.showProgress(&progress)
             }
         }
@@ -129,34 +144,12 @@ private struct RestoreRun {
 
     /// Counts a failed write. Throws if no node is reachable, since the remaining writes would fail
     /// too.
-    private mutating func recordFailure(_ failure: Failure) throws {
+    private mutating func recordFailure(_ failure: Failure, of key: Key) throws {
         let commandError = cluster.commandError(failure)
         guard commandError.code != .unreachable else { throw commandError }
-        failedWrites = (failedWrites.count + 1, failedWrites.first ?? commandError.message)
-    }
-}
-
-extension Client {
-    fileprivate func failure(writing record: Record, at level: Consistency?) async -> Failure? {
-        do throws(Failure) {
-            // A large collection is written as nodes store it: its chunks first, then the record
-            // that refers to them.
-            let now = Version(
-                clock: HybridTimestamp(SystemClock.wall()), origin: UInt64.random(in: .min ... .max)
-            )
-            let list = ChunkedList.splitIntoChunks(
-                StoredValue(record.value, record.contentType), of: record.key, under: now,
-                size: NodeLimits().chunkSize)
-            for chunk in list?.chunks ?? [] {
-                try await setWithRetries(chunk.key, chunk.text, chunk.contentType, at: level)
-            }
-            try await setWithRetries(
-                record.key, list?.value.bytes ?? record.value,
-                list?.value.contentType ?? record.contentType,
-                expiration: record.expiry.map(Expiration.at) ?? .never, at: level)
-            return nil
-        } catch {
-            return error
-        }
+        failedWrites += 1
+        guard failedWrites <= Self.maxNamedFailures else { return }
+        console.errors.write(progress.clearLineSequence)
+        console.printMessage("grepvine: \(key) was not restored: \(commandError.message)")
     }
 }

@@ -1,0 +1,156 @@
+package import GrepvineDistCore
+
+/// The sequence of atomic commands that writes a collection of any size from its text, as
+/// `grepvine restore` does (design decision 0066). The node splits each part into chunks.
+///
+/// The first part replaces the key. Until the last part has arrived, the key has a short expiry, so
+/// that an interrupted upload leaves no partial collection behind.
+package struct CollectionUpload: Sendable {
+    /// What a part does with its lines.
+    enum Action: String {
+        case replace, append
+        /// Adds members to only one of a sorted set's two indexes. No order of the members is
+        /// sequential in both, so a part that wrote both would rewrite nearly every chunk.
+        case appendByScore, appendByName
+    }
+
+    /// The command name. The leading space prevents a collision with Redis command names.
+    static let commandName = " upload"
+    /// The reply to a part if the collection is not as the previous part left it.
+    package static let collectionChanged = CommandReply.status("collection changed")
+    /// How long the key of an unfinished upload lives after the latest part.
+    package static let timeToLive = Duration.seconds(60)
+
+    /// The maximum number of elements in a part, which bounds the time that the node spends on it.
+    private static let maxElementsPerPart = 1 << 17
+
+    private let type: ContentType
+    private let expiry: WallTime?
+    private var parts: [(action: Action, text: ArraySlice<UInt8>)]
+
+    /// - Parameter partSize: The size of a part in bytes, which only a single element can exceed.
+    package init(_ value: StoredValue, to key: Key, partSize: Int) {
+        (type, expiry) = (value.contentType, value.expiry)
+        let text = value.bytes
+        let slices = AtomicCommand.Context.allowsChunks(key) ? Self.split(text, to: partSize) : []
+        parts = [(.replace, slices.first ?? text[...])]
+        guard slices.count > 1 else { return }
+        guard type == .sortedSet else {
+            parts += slices.dropFirst().map { (.append, $0) }
+            return
+        }
+        parts += slices.dropFirst().map { (.appendByScore, $0) }
+        let byName = Self.sortedByName(Array(text[slices[0].endIndex...]))
+        parts += Self.split(byName, to: partSize).map { (.appendByName, $0) }
+    }
+
+    package var partCount: Int { parts.count }
+
+    /// Returns the command for a part. Its reply is an integer if it succeeds.
+    ///
+    /// - Parameter checkpoint: The reply to the previous part; ignored for the first.
+    package func command(forPart index: Int, after checkpoint: Int64) -> AtomicCommand {
+        let expiry = index + 1 < parts.count ? "unfinished" : expiry.map { "\($0.milliseconds)" }
+        let header = [
+            Self.commandName, parts[index].action.rawValue, "\(type.rawValue)", "\(checkpoint)",
+            expiry ?? "",
+        ]
+        return AtomicCommand(header.map { Array($0.utf8) } + [Array(parts[index].text)])
+    }
+
+    private static func split(_ text: [UInt8], to size: Int) -> [ArraySlice<UInt8>] {
+        var slices: [ArraySlice<UInt8>] = []
+        var (start, elements) = (0, 0)
+        for line in CollectionTextCodec.lineRanges(in: text) {
+            if elements > 0, line.upperBound - start > size || elements == maxElementsPerPart {
+                slices.append(text[start..<line.lowerBound])
+                (start, elements) = (line.lowerBound, 0)
+            }
+            elements += 1
+        }
+        return slices + [text[start...]]
+    }
+
+    private static func sortedByName(_ text: [UInt8]) -> [UInt8] {
+        CollectionTextCodec.lineRanges(in: text)
+            .map { (position: NameHashSortKey(CollectionTextCodec.element(text[$0])), line: $0) }
+            .sorted { $0.position < $1.position }
+            .reduce(into: []) { $0 += text[$1.line] }
+    }
+}
+
+extension AtomicCommand {
+    /// Applies one part of a `CollectionUpload`: `ACTION TYPE CHECKPOINT EXPIRY TEXT`.
+    static let uploadHandler: Handler = { (value, arguments, context) throws(CommandFailure) in
+        let text = try arguments[5]
+        let type = ContentType(rawValue: UInt8(clamping: try arguments.integer(2)))
+        guard [.list, .hash, .set, .sortedSet, .stream].contains(type),
+            text.last == CollectionTextCodec.lineFeed,
+            let action = CollectionUpload.Action(
+                rawValue: String(decoding: try arguments[1], as: UTF8.self))
+        else { throw .syntax }
+        try StoredValue.checkElements(in: text, context)
+        if action == .replace {
+            value = StoredValue(text, type)
+        } else {
+            guard let old = value, old.contentType.unchunked == type,
+                old.uploadCheckpoint == (try arguments.count(3))
+            else { return CollectionUpload.collectionChanged }
+            value = try old.appending(text, action)
+        }
+        switch try arguments.option(4) {
+        case "": value?.expiry = nil
+        case "UNFINISHED": value?.expiry = context.now + CollectionUpload.timeToLive
+        default: value?.expiry = WallTime(milliseconds: try arguments.integer(4))
+        }
+        let checkpoint = value?.uploadCheckpoint ?? 0
+        if let expiry = value?.expiry, expiry <= context.now { value = nil }
+        return .count(checkpoint)
+    }
+}
+
+extension StoredValue {
+    /// A number that every part of an upload increases, and that splitting the collection into
+    /// chunks does not change. Nil if no part can be appended to the value.
+    fileprivate var uploadCheckpoint: Int? {
+        switch contentType {
+        case .chunkedList: return ChunkedList(of: self)?.count
+        case .chunkedHash, .chunkedSet, .chunkedSortedSet:
+            return ChunkedTable(of: self).map { $0.byName.elements + $0.byScore.elements }
+        case .sortedSet: return 2 * CollectionTextCodec.count(bytes)
+        case .stream, .chunkedStream:
+            // A part is appended to the root record's text, which lacks the unstored chunks.
+            guard let stream = try? StreamValue(self),
+                !stream.chunkIndexes.contains(where: \.hasNewChunks)
+            else { return nil }
+            return stream.groups.reduce(stream.count) { $0 + 1 + $1.pending.count }
+        default: return CollectionTextCodec.count(bytes)
+        }
+    }
+
+    fileprivate func appending(
+        _ text: [UInt8], _ action: CollectionUpload.Action
+    ) throws(CommandFailure) -> StoredValue {
+        guard (action == .append) == (contentType.unchunked != .sortedSet) else { throw .syntax }
+        if var list = ChunkedList(of: self) {
+            list.tail += text
+            return StoredValue(list.text, contentType)
+        }
+        guard contentType.isChunkedTable || contentType == .sortedSet else {
+            return StoredValue(bytes + text, contentType)
+        }
+        var table = ChunkedTable(of: self) ?? ChunkedTable(contentType, bytes)
+        var loaded = LoadedChunks(loadedChunks)
+        if action == .appendByScore {
+            let members = CollectionTextCodec.decode(text).map { ScoredMember($0) }
+            table.updateByScore(removing: [], adding: members, &loaded)
+        } else {
+            for (index, lines) in table.byName.linesByChunk(text).sorted(by: { $0.key < $1.key }) {
+                let old = table.byName.text(index, &loaded)
+                table.byName.set(index, to: old + lines)
+            }
+        }
+        try loaded.requireLoaded()
+        return StoredValue(.table(table), table.type.chunked, expiry: nil)
+    }
+}

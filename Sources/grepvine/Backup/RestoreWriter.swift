@@ -1,0 +1,90 @@
+import GrepvineClient
+import GrepvineDataTypes
+import GrepvineDistCore
+
+/// Writes the values of a backup to a cluster. A small value is an ordinary write; a large
+/// collection is a `CollectionUpload`, which the node splits into chunks.
+struct RestoreWriter {
+    /// The size in bytes up to which a collection is written as one record, like a string.
+    private static let maxPlainSize = 64 << 10
+    /// The part size of each attempt to upload a collection. Smaller parts get through a slow link
+    /// within the node's time limit for one command.
+    private static let partSizes = [8 << 20, 2 << 20, 512 << 10, 128 << 10]
+    private static let maxAttemptsPerPart = 5
+
+    let client: Client
+    let level: Consistency?
+
+    /// Writes a value, and returns the reason if that fails.
+    func failure(writing value: StoredValue, to key: Key) async -> Failure? {
+        guard !value.contentType.isInternal else {
+            return Failure(.badRequest, "the backup has it as a chunk or another internal record")
+        }
+        do throws(Failure) {
+            let isCollection = value.contentType.isCollection
+            if !isCollection || value.bytes.count <= Self.maxPlainSize {
+                do throws(Failure) {
+                    try await set(key, to: value)
+                    return nil
+                } catch {
+                    // The limit on a value's size applies only to the elements of an upload.
+                    guard isCollection, error.code == .tooLarge else { throw error }
+                }
+            }
+            try await upload(value, to: key)
+            return nil
+        } catch {
+            return error
+        }
+    }
+
+    private func set(_ key: Key, to value: StoredValue) async throws(Failure) {
+        let (bytes, expiry) = value.recordContents
+        try await client.setWithRetries(
+            key, bytes, value.contentType, expiration: expiry.map(Expiration.at) ?? .never,
+            at: level)
+    }
+
+    /// Uploads a collection, from the beginning after each failure. If it gives up, it deletes the
+    /// parts that it has written.
+    private func upload(_ value: StoredValue, to key: Key) async throws(Failure) {
+        var isPartial = false
+        for partSize in Self.partSizes {
+            let upload = CollectionUpload(value, to: key, partSize: partSize)
+            do throws(Failure) {
+                var checkpoint: Int64 = 0
+                for part in 0..<upload.partCount {
+                    checkpoint = try await send(
+                        upload.command(forPart: part, after: checkpoint), on: key)
+                    isPartial = true
+                }
+                return
+            } catch {
+                if error.isRetryable, partSize != Self.partSizes.last { continue }
+                // If this fails too, the partial collection expires.
+                if isPartial { _ = try? await client.delete(key) }
+                throw error
+            }
+        }
+    }
+
+    /// Sends one part and returns its checkpoint. Only a part that was certainly not applied is
+    /// sent again.
+    private func send(_ part: AtomicCommand, on key: Key) async throws(Failure) -> Int64 {
+        var attempt = 1
+        while true {
+            do throws(Failure) {
+                let reply = try await client.execute(part, on: key, nil).reply
+                if case .integer(let checkpoint) = reply { return checkpoint }
+                break
+            } catch {
+                guard error.isRetryable, error.isDefinite, error.code != .timedOut,
+                    attempt < Self.maxAttemptsPerPart, !Task.isCancelled
+                else { throw error }
+            }
+            try? await Task.sleep(for: .milliseconds(50 << attempt))
+            attempt += 1
+        }
+        throw Failure(.conflict, "the collection was changed while it was being restored")
+    }
+}
