@@ -148,6 +148,7 @@ package struct Node: ~Copyable {
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
         case .sessionClosed(let session):
             greps.closeStreams(of: session, &context)
+            cancelWaitingReads(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
             pubSub.subscriptions.removeAll(of: session)
         case .resolved(let name, let addresses):
@@ -163,9 +164,9 @@ package struct Node: ~Copyable {
         replica.sendEvictionNotices(&context)
     }
 
-    /// Ends a batch of requests and starts the atomic commands that were held back.
+    /// Ends a batch of requests and starts the atomic commands and large reads that were held back.
     package mutating func endBatch() {
-        let hasBatched = isBatching || !atomicCommands.ready.isEmpty
+        let hasBatched = isBatching || !atomicCommands.ready.isEmpty || canStartWaitingRead
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
     }
@@ -183,7 +184,9 @@ package struct Node: ~Copyable {
                 atomicCommands.checkChangedCollections(&context, &replica)
             }
             if context.replies.order.hasReady { startQueuedRequests() }
-        } while !atomicCommands.ready.isEmpty
+            if canStartWaitingRead { startWaitingRead() }
+        } while !atomicCommands.ready.isEmpty || context.replies.order.hasReady
+            || canStartWaitingRead
     }
 
     /// Delivers the queued internal events depth-first: all events caused by one are handled before
@@ -306,6 +309,7 @@ package struct Node: ~Copyable {
             writes.releaseSpareCapacity()
             reads.releaseSpareCapacity()
             context.replies.order.releaseSpareCapacity()
+            context.replies.budget.forgetSizes()
             atomicCommands.resolveOverduePromises(&context, &replica)
             atomicCommands.scanForOrphanChunks(&context, &replica)
             replica.replyCache.expire(now: context.now.instant)

@@ -124,8 +124,11 @@ extension AtomicCommandCoordinator {
         let before = value
         var missingChunks = StoredValue.MissingChunkCollector(value)
         value?.prepare(forCommands: batch.count)
-        var replies: [CommandReply] = []
+        var (replies, replySize): ([CommandReply], Int) = ([], 0)
         for queued in batch {
+            // The remaining commands run in a later round, after these replies have been sent.
+            replySize += replies.last?.footprint ?? 0
+            guard replySize < context.limits.maxUnencodedReplyBytes else { break }
             let command = queued.command
             if let read = CollectionPageRequest(command) {
                 // This collection read is concurrent with the other commands of the batch, so it
@@ -152,7 +155,7 @@ extension AtomicCommandCoordinator {
         guard !missingChunks.rollBackIfNeeded(&value) else { return (replies, false) }
         // WATCH pairs this reply with the round's version, so both must describe the final value.
         // The commands of a batch are concurrent, so any of them may be ordered last.
-        for index in batch.indices where batch[index].command == .watch {
+        for index in replies.indices where batch[index].command == .watch {
             replies[index] = .integer(value == nil ? 0 : 1)
         }
         // Encode the value once, for both the comparison and the write.
@@ -188,6 +191,8 @@ extension AtomicCommandCoordinator {
         if let missing = value?.missingChunks, !missing.isEmpty {
             return loadChunks(missing, of: key, outcome, &context, &replica)
         }
+        queues[key]?.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
+        round.batch.removeSubrange(round.replies.count...)
         queues[key]?.round = round
         guard hasChanged || round.chunks.isEvicted || round.batch.contains(where: \.command.isNoOp)
         else {

@@ -129,7 +129,7 @@ struct QueuedCommand {
 struct CommandQueue {
     /// One Paxos round for a batch of commands.
     struct Round {
-        let batch: [QueuedCommand]
+        var batch: [QueuedCommand]
         /// The round's ballot; nil for a read-only round, which needs no promise.
         let ballot: Version?
         var replies: [CommandReply] = []

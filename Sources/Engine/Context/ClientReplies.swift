@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// Replies to clients that the runtime has not yet taken, and the state that keeps each
@@ -7,6 +8,7 @@ package struct ClientReplies: ~Copyable {
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = PerKeySequencer()
+    package var budget = ReplyBudget()
     /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
     /// runtime has taken the effects.
     private var valueBytes = 0
@@ -20,7 +22,9 @@ package struct ClientReplies: ~Copyable {
         var id = id
         id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
-        valueBytes += response.valueBytes
+        let size = response.footprint
+        valueBytes += size ?? 0
+        budget.release(id, replySize: size)
         effects.append(.reply(response, id))
     }
 
@@ -28,12 +32,25 @@ package struct ClientReplies: ~Copyable {
     mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
     {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
+        budget.release(id, replySize: 0)
         fastPath.append(kind, to: id)
     }
 
     /// Adds the fast-path reply to a GET that found a value.
     mutating func add(value: UnsafeRawBufferPointer, to id: RequestID) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
+        budget.release(id, replySize: value.count)
         fastPath.append(value: value, to: id)
+    }
+}
+
+extension Response {
+    /// The approximate memory that the response takes, in bytes; nil for a failure.
+    fileprivate var footprint: Int? {
+        switch self {
+        case .atomic(let reply, _): reply.footprint
+        case .failure: nil
+        default: valueBytes
+        }
     }
 }

@@ -31,6 +31,7 @@ extension Node {
             return context.reply(.failure(notReadyFailure), to: request)
         }
         context.metrics.requests += 1
+        guard admit(.transaction(transaction), request) else { return }
         atomicCommands.run(transaction, request, &context, &replica)
         dispatchEvents()
     }

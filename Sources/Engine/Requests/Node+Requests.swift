@@ -17,9 +17,10 @@ extension Node {
         }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
-        guard context.replies.order.admit(id.keyOrderTicket, request, id, deadline: end) else {
-            return
-        }
+        guard
+            context.replies.order.admit(
+                id.keyOrderTicket, request, id, deadline: end, hasClientDeadline: deadline != nil)
+        else { return }
         start(request, id, after: .zero, until: end)
     }
 
@@ -43,6 +44,14 @@ extension Node {
     /// - Parameter written: The newest version that the same connection has just written to the
     ///   key. Reads return nothing older, even at ONE (rule R4).
     private mutating func start(
+        _ request: Request, _ id: RequestID, after written: Version, until end: Instant
+    ) {
+        guard admit(.request(request, after: written, until: end), id) else { return }
+        execute(request, id, after: written, until: end)
+    }
+
+    /// Starts a single-key request whose reply has been admitted to the `ReplyBudget`.
+    mutating func execute(
         _ request: Request, _ id: RequestID, after written: Version, until end: Instant
     ) {
         switch request {
@@ -100,7 +109,7 @@ extension Node {
                 return context.reply(.atomic(page, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
-            let more = command.isBatchable ? takeCommands(toBatchWith: command, id) : []
+            let more = command.isBatchable ? takeCommands(toBatchWith: command, key, id) : []
             guard !more.isEmpty else {
                 return atomicCommands.execute(
                     command, on: key, .client(id), until: end, &context, &replica)
@@ -113,14 +122,22 @@ extension Node {
     }
 
     /// Dequeues the pipelined commands that can run as one batch with `command`. On a full node,
-    /// removals are not batched with commands that would have the whole batch rejected.
+    /// removals are not batched with commands that would have the whole batch rejected. A command that
+    /// may have a large reply waits for its own turn in the `ReplyBudget`.
     private mutating func takeCommands(
-        toBatchWith command: AtomicCommand, _ id: RequestID
+        toBatchWith command: AtomicCommand, _ key: Key, _ id: RequestID
     ) -> [(operation: AtomicCommand, id: RequestID)] {
         let growth = replica.store.isShortOfSpace ? command.growth : nil
-        return context.replies.order.takeBatchableCommands(id.keyOrderTicket) {
-            growth == nil || $0.growth == growth
+        var (count, replySize) = (0, 0)
+        for next in context.replies.order.batchableCommands(id.keyOrderTicket) {
+            replySize += expectedReplySize(of: next, on: key)
+            guard replySize < ReplyBudget.minReplySize, growth == nil || next.growth == growth
+            else {
+                break
+            }
+            count += 1
         }
+        return context.replies.order.takeBatchableCommands(id.keyOrderTicket, atMost: count)
     }
 
     /// Starts a request that does not read or write a single key.

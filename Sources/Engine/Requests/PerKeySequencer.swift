@@ -9,7 +9,9 @@ struct PerKeySequencer {
     struct QueuedRequest {
         let request: Request
         let id: RequestID
-        let deadline: Instant
+        var deadline: Instant
+        /// Whether the client set the deadline, and relies on the request not starting after it.
+        let hasClientDeadline: Bool
     }
 
     /// The requests that wait behind the one in flight for a connection and key.
@@ -56,14 +58,16 @@ struct PerKeySequencer {
 
     /// Returns true if the request may start now. Otherwise queues the request and returns false.
     mutating func admit(
-        _ queueID: UInt64, _ request: Request, _ id: RequestID, deadline: Instant
+        _ queueID: UInt64, _ request: Request, _ id: RequestID, deadline: Instant,
+        hasClientDeadline: Bool = false
     ) -> Bool {
         guard !isIdle(queueID) else {
             markBusy(queueID)
             return true
         }
         queues[queueID, default: RequestQueue()].waiting.append(
-            QueuedRequest(request: request, id: id, deadline: deadline))
+            QueuedRequest(
+                request: request, id: id, deadline: deadline, hasClientDeadline: hasClientDeadline))
         bytes += request.valueBytes
         return false
     }
@@ -81,6 +85,17 @@ struct PerKeySequencer {
         }
         queues.values[index].lastWritten = max(queues.values[index].lastWritten, version)
         ready.append(queueID)
+    }
+
+    /// Gives the requests that are waiting in a queue more time, because the request ahead of them
+    /// was delayed.
+    mutating func extendDeadlines(in queueID: UInt64, by delay: Duration) {
+        guard let index = queues.index(forKey: queueID) else { return }
+        for position in queues.values[index].waiting.indices {
+            let waiting = queues.values[index].waiting[position]
+            guard !waiting.hasClientDeadline else { continue }
+            queues.values[index].waiting[position].deadline = waiting.deadline + delay
+        }
     }
 
     /// Whether a queued request is ready to start.
@@ -112,14 +127,14 @@ struct PerKeySequencer {
     /// Dequeues the consecutive atomic commands at the front of the queue, so that they run in one
     /// batch with the command that is starting.
     mutating func takeBatchableCommands(
-        _ queueID: UInt64, while mayJoin: (AtomicCommand) -> Bool = { _ in true }
+        _ queueID: UInt64, atMost limit: Int = maxBatchCount
     ) -> [(operation: AtomicCommand, id: RequestID)] {
         guard let index = queues.index(forKey: queueID) else { return [] }
         var taken: [(AtomicCommand, RequestID)] = []
         var size = 0
-        while taken.count < Self.maxBatchCount, size < Self.maxBatchBytes,
+        while taken.count < limit, size < Self.maxBatchBytes,
             let waiting = queues.values[index].first,
-            case .atomic(_, let command) = waiting.request, command.isBatchable, mayJoin(command)
+            case .atomic(_, let command) = waiting.request, command.isBatchable
         {
             taken.append(
                 (command, RequestID(session: waiting.id.session, number: waiting.id.number)))
@@ -130,7 +145,18 @@ struct PerKeySequencer {
         return taken
     }
 
-    private static let maxBatchCount = 255
+    /// Returns the consecutive atomic commands at the front of the queue, without dequeuing them.
+    func batchableCommands(_ queueID: UInt64) -> [AtomicCommand] {
+        guard let queue = queues[queueID] else { return [] }
+        var commands: [AtomicCommand] = []
+        for waiting in queue.waiting[queue.next...].prefix(Self.maxBatchCount) {
+            guard case .atomic(_, let command) = waiting.request, command.isBatchable else { break }
+            commands.append(command)
+        }
+        return commands
+    }
+
+    static let maxBatchCount = 255
     private static let maxBatchBytes = 1 << 20
 
     mutating func releaseSpareCapacity() {

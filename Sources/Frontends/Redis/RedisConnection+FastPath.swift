@@ -71,7 +71,11 @@ extension RedisConnection {
         case .absent: output.appendNull(state.version)
         case .value(let record) where record.contentType.isCollection:
             output.appendError(ErrorReply.wrongType)
-        case .value(let record): output.appendBulk(record.value)
+        case .value(let record):
+            guard record.valueLength < ReplyBudget.minReplySize || node.canStartLargeRead else {
+                return false
+            }
+            output.appendBulk(record.value)
         }
         recordCall(Self.getNumber)
         return true
@@ -80,12 +84,12 @@ extension RedisConnection {
     /// Starts a GET that needs other replicas. Returns false if it must take the general path.
     private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
         let key = decoder[parsed.command, 1]
-        guard queue.hasCapacity, !node.redirects(parsed.partition),
+        let size = node.expectedBytes(key, parsed.hash)
+        guard size < ReplyBudget.minReplySize, queue.hasCapacity, !node.redirects(parsed.partition),
             node.begin(
                 getting: key, parsed.hash, level: state.readLevel,
                 RequestID(session: id, number: queue.nextNumber))
         else { return false }
-        let size = node.expectedBytes(key, parsed.hash)
         enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
         return true
     }

@@ -80,7 +80,10 @@ extension RedisConnection {
                     transactions[id.number] = transaction
                     singleKeyScript = id.number
                 }
-                let (request, size) = request(pendingCommand.requestKind, index, arguments, node)
+                var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
+                if case .atomic(let key, let command) = request {
+                    size = max(size, node.expectedReplySize(of: command, on: key))
+                }
                 queue.append(
                     pendingCommand.format, state.version,
                     isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
 
@@ -7,6 +8,7 @@ extension Server {
     /// Whether a session can make progress without waiting for I/O.
     var hasWork: Bool {
         !runnableSessions.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
+            || node.canStartWaitingRead
     }
 
     func enqueue(_ session: ServerSession, in queue: inout [ServerSession]) {
@@ -19,6 +21,7 @@ extension Server {
     /// paused by backpressure as the node has capacity for. A session that is paused again goes to
     /// the back of the queue.
     func resumeQueuedSessions() {
+        node.endBatch()
         let ready = runnableSessions
         runnableSessions = []
         for session in ready {

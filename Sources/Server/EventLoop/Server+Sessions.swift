@@ -171,6 +171,7 @@ extension Server {
     /// Schedules the session to be flushed in this loop iteration, because its output or poll
     /// interest may have changed.
     func markDirty(_ session: ServerSession) {
+        updateReplyBudget(for: session)
         guard !session.isDirty else { return }
         session.isDirty = true
         dirtySessions.append(session)
@@ -187,6 +188,8 @@ extension Server {
         }
         guard writeAheadLog == nil || writeWAL() else { return }
         let outcome = session.connection.flush(upTo: durableOutputEnd(of: session))
+        if session.connection.output.capacity > ReplyBudget.minReplySize { trimOutput(of: session) }
+        updateReplyBudget(for: session)
         switch outcome {
         case .done:
             session.stalledOutput = nil
@@ -247,6 +250,8 @@ extension Server {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         lastRepliedSession = nil
         readAhead -= session.readAhead
+        node.context.replies.budget.unsentBytes -= session.budgetedOutput
+        session.budgetedOutput = 0
         node.context.metrics.openConnections = sessions.count
         try? poller.remove(session.connection.descriptor)
         closedTraffic.received &+= session.connection.bytesReceived

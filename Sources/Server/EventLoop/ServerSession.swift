@@ -54,6 +54,8 @@ final class ServerSession {
     /// Bytes of input buffered from this client while it is not reading its replies. They count
     /// towards the server's `readAhead` total.
     @exclusivity(unchecked) var readAhead = 0
+    /// Bytes of unsent output that count towards the node's `ReplyBudget`.
+    @exclusivity(unchecked) var budgetedOutput = 0
     /// When the socket stopped accepting output, and the bytes transferred by then (`progress`).
     /// Used to detect a client that reads too slowly.
     @exclusivity(unchecked) var stalledOutput: (since: Instant, bytes: UInt64)?

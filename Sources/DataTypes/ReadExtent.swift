@@ -1,0 +1,103 @@
+package import GrepvineDistCore
+
+/// The size of a value with its chunks.
+package struct ValueSize: Sendable {
+    package let bytes: Int
+    /// The number of elements; 1 for a string.
+    package let elements: Int
+
+    package init(of value: StoredValue) {
+        (bytes, elements) = (value.totalSize, value.elementCount)
+    }
+
+    package init(bytes: Int) { (self.bytes, elements) = (bytes, 1) }
+}
+
+/// The part of a value that a command returns, as far as its arguments show. A node uses it to
+/// estimate the size of a reply before it runs the command (design decision 0065).
+package enum ReadExtent: Hashable, Sendable {
+    case all
+    /// The elements from one rank to another. Negative ranks count from the end.
+    case ranks(Int64, Int64)
+    case atMost(Int)
+    /// One page of the collection's text.
+    case page
+    /// A part that depends on the data, such as a range of scores.
+    case unknown
+
+    /// Returns nil for a command that returns a fixed number of elements.
+    ///
+    /// - Parameter command: A command without its key. For a command with several keys, only the
+    ///   name matters.
+    package init?(of command: AtomicCommand) {
+        switch command.name {
+        case "smembers", "hgetall", "hkeys", "hvals", "dump", "get", "mget": self = .all
+        case "lrange", "zrevrange", "zrange", "zrangebyscore", "zrevrangebyscore", "zrangebylex",
+            "zrevrangebylex":
+            self = command.rankRange ?? command.limit(after: "limit", offset: 2) ?? .unknown
+        case "xrange", "xrevrange": self = command.limit(after: "count", offset: 1) ?? .unknown
+        case "hscan", "sscan", "zscan":
+            guard let limit = command.limit(after: "count", offset: 1) else { return nil }
+            self = limit
+        case "srandmember", "hrandfield", "zrandmember":
+            guard let count = command.integer(at: 1) else { return nil }
+            self = .atMost(Int(clamping: count.magnitude))
+        case "sunion", "sinter", "sdiff", "zunion", "zinter", "zdiff", "sort", "sort_ro", "xread",
+            "geosearch", "georadius_ro", "georadiusbymember_ro":
+            self = .unknown
+        default:
+            guard command.isCollectionRead else { return nil }
+            self = .page
+        }
+    }
+
+    /// Returns an upper estimate of the memory that the reply takes, in bytes.
+    package func replySize(of size: ValueSize) -> Int {
+        var count = size.elements
+        switch self {
+        case .all, .unknown: break
+        case .page: return min(size.bytes, CollectionPageRequest.maxPageSize)
+        case .atMost(let limit): count = min(count, limit)
+        case .ranks(let start, let stop):
+            let first = max(0, start < 0 ? Int(start) + count : Int(start))
+            let last = min(count - 1, stop < 0 ? Int(stop) + count : Int(stop))
+            count = first <= last ? last - first + 1 : 0
+        }
+        return count * (size.bytes / max(1, size.elements) + 2 * CommandReply.elementOverhead)
+    }
+}
+
+extension AtomicCommand {
+    fileprivate func integer(at index: Int) -> Int64? {
+        index < arguments.count ? Int64(decimal: arguments[index]) : nil
+    }
+
+    /// The position of an option, which follows at least one other argument.
+    private func position(of option: String) -> Int? {
+        arguments.dropFirst(2).firstIndex { $0.lazy.map { $0 | 0x20 }.elementsEqual(option.utf8) }
+    }
+
+    fileprivate func limit(after option: String, offset: Int) -> ReadExtent? {
+        guard let index = position(of: option), let count = integer(at: index + offset), count >= 0
+        else { return nil }
+        return .atMost(Int(count))
+    }
+
+    fileprivate var rankRange: ReadExtent? {
+        guard !name.hasSuffix("byscore"), position(of: "byscore") == nil,
+            let start = integer(at: 1), let stop = integer(at: 2)
+        else { return nil }
+        return .ranks(start, stop)
+    }
+}
+
+extension CommandReply {
+    /// The bytes that the allocations for one nested reply take, apart from its contents.
+    fileprivate static let elementOverhead = 80
+
+    /// The approximate memory that the reply takes, in bytes.
+    package var footprint: Int {
+        let nested = elements
+        return nested.isEmpty ? size : nested.reduce(0) { $0 + $1.footprint + Self.elementOverhead }
+    }
+}

@@ -1,0 +1,72 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineDataTypes
+@testable import GrepvineEngine
+@testable import GrepvineFrontends
+@testable import NodeTestSupport
+
+@Suite("Large replies share a budget (W6)")
+struct ReplyBudgetTests {
+    /// Returns a client of a node that holds large values, and whose other clients have left the
+    /// entire budget unread.
+    private static func clientOfExhaustedNode() -> TestRedisClient {
+        let client = TestRedisClient(TestNode { $0.limits.maxMemory = 16 << 20 })
+        let elements = (0..<40).map { "\($0)" + String(repeating: "x", count: 10_000) }
+        _ = client.complete(["SET", "string", elements.joined()])
+        _ = client.complete(["RPUSH", "list"] + elements)
+        _ = client.complete(["SADD", "set"] + elements)
+        _ = client.complete(["ZADD", "zset"] + elements.flatMap { ["1", $0] })
+        client.test.node.context.replies.budget.unsentBytes = 16 << 20
+        return client
+    }
+
+    @Test(
+        "a large read waits beyond its timeout for room, and the pipeline stays in order",
+        arguments: [
+            ["GET", "string"], ["LRANGE", "list", "0", "-1"], ["SMEMBERS", "set"],
+            ["ZRANGEBYSCORE", "zset", "0", "5"], ["SUNION", "set", "other"],
+        ])
+    func waits(_ command: [String]) {
+        let client = Self.clientOfExhaustedNode()
+        let pipeline = [command, command, ["DEL", command[1]]].flatMap(TestRedisClient.command)
+        #expect(client.send(pipeline).isEmpty)
+        client.test.advance(.seconds(6))
+        #expect(client.proceed().isEmpty)
+        client.test.node.context.replies.budget.unsentBytes = 0
+        let reply = (0..<6).map { _ in client.proceed() }.joined().utf8
+        #expect(reply.count > 800_000 && reply.suffix(4).elementsEqual(":1\r\n".utf8))
+        let reserved = client.test.node.context.replies.budget.reservedBytes
+        #expect(reserved == 0)
+    }
+
+    @Test(
+        "a small read of a large collection does not wait",
+        arguments: [
+            ["LRANGE", "list", "-3", "-1"], ["SISMEMBER", "set", "a"], ["LPOP", "list"],
+            ["ZRANGEBYSCORE", "zset", "0", "5", "LIMIT", "0", "2"],
+        ])
+    func smallReads(_ command: [String]) {
+        let reply = Self.clientOfExhaustedNode().send(TestRedisClient.command(command))
+        #expect(!reply.isEmpty && !reply.hasPrefix("-"))
+    }
+
+    @Test("the waiting reads of a closed connection are dropped")
+    func closed() {
+        let client = Self.clientOfExhaustedNode()
+        _ = client.call("SMEMBERS", "set")
+        let before = client.test.node.context.replies.budget.waiting.count
+        client.test.node.handle(.sessionClosed(client.session.id), at: client.test.now)
+        let after = client.test.node.context.replies.budget.waiting.count
+        #expect(before == 1 && after == 0)
+    }
+
+    @Test("the estimate for a range follows from its ranks, however extreme")
+    func ranks() {
+        let size = ValueSize(of: StoredValue(Array("a\nb\nc\nd\n".utf8), .list))
+        let all = ReadExtent.all.replySize(of: size)
+        #expect(ReadExtent.ranks(.min, .max).replySize(of: size) == all)
+        #expect(ReadExtent.ranks(-2, -1).replySize(of: size) == all / 2)
+        #expect(ReadExtent.ranks(.max, .min).replySize(of: size) == 0)
+    }
+}
