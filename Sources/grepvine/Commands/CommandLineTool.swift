@@ -49,6 +49,7 @@ enum CommandLineTool {
         var values = parser.values
         for notice in values.warnings { console.printMessage("grepvine: \(notice)") }
         values.fillDefaults(hostName: console.hostName)
+        try values.followCgroupLimit(on: console)
         return try await command.run(
             Invocation(
                 command: command, values: values, arguments: parser.arguments, console: console))

@@ -4,6 +4,8 @@ import GrepvineTransport
 /// The source of a setting's value: its default, a file, an environment variable or a flag.
 enum SettingOrigin: Hashable, Sendable {
     case defaultValue
+    /// A default that is derived from the limits of the process's control group.
+    case cgroup
     case file(String)
     case environment(String)
     case flag(String)
@@ -12,6 +14,7 @@ enum SettingOrigin: Hashable, Sendable {
     var description: String {
         switch self {
         case .defaultValue: "default"
+        case .cgroup: "cgroup"
         case .file(let path): "file \(path)"
         case .environment(let name): "environment \(name)"
         case .flag(let flag): "flag \(flag)"
@@ -204,7 +207,7 @@ extension SettingOrigin {
     /// key.
     fileprivate func source(of setting: Setting) -> String {
         switch self {
-        case .defaultValue: "default of \(setting.name)"
+        case .defaultValue, .cgroup: "default of \(setting.name)"
         case .file(let path): "\(path): \(setting.name)"
         case .environment(let name): name
         case .flag(let flag): flag

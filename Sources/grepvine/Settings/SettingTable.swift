@@ -136,7 +136,8 @@ extension Setting {
         Setting(
             key: "max.memory", .bytes((16 << 20)...(1 << 46)), to: \.node.limits.maxMemory, .limits,
             for: nodes,
-            "Memory limit for data and indexes. --eviction selects the behaviour at this limit."),
+            "Memory limit for data and indexes. --eviction selects the behaviour at this limit. "
+                + "In a container with a memory limit, the default is half of that limit."),
         Setting(
             key: "eviction", .choice(of: Eviction.self), to: \.node.limits.eviction,
             .limits, for: nodes,
