@@ -123,6 +123,9 @@ public struct NodeConfiguration: Sendable {
         case unbatchedTransactions
         /// A node that stops after a failed sync still writes a checkpoint (violates D1).
         case checkpointAfterFailedSync
+        /// The chunks of a deleted, overwritten or expired collection are never collected (violates
+        /// design decision 0062).
+        case leakedChunks
         /// A record that another owner lacks is treated as deleted, although no tombstone exists.
         case absenceDeletes
     }

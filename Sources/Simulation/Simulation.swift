@@ -98,6 +98,7 @@ extension Simulator {
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
         runFinalReads()
+        checkChunks()
         checkRedisHistory()
     }
 

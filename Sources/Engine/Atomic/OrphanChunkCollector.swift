@@ -138,7 +138,9 @@ extension AtomicCommandCoordinator {
         _ names: [[UInt8]], of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let names = names.filter { !pinnedChunks.contains($0, of: key) }
-        guard !names.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
+        guard !names.isEmpty, context.isSoleOwner || context.time.isKnown,
+            context.configuration.plantedBug != .leakedChunks
+        else { return }
         // A rewrite in flight proves nothing about chunks that are newer than its ballot.
         let isConfirming = orphanChunks.suspected[key] != nil
         if isConfirming || names.count > OrphanChunkCollector.maxDeletions {

@@ -44,16 +44,6 @@ extension Simulator {
         }
     }
 
-    /// Whether some owner stores the key as a chunked collection.
-    func isChunked(_ key: Key) -> Bool {
-        machines.compactMap(\.process).contains { process in
-            key.bytes.withUnsafeBytes { bytes in
-                let hash = process.node.store.hash(of: bytes, partition: Partition(of: key))
-                return process.node.store.find(bytes, hash)?.contentType.isChunked ?? false
-            }
-        }
-    }
-
     /// Returns the reason why the cluster is not yet quiescent and converged, or nil if it is.
     func quiescenceBlocker() -> String? {
         for machine in machines {

@@ -158,6 +158,7 @@ extension Simulator {
         }
         readCollections()
         violations += redis.collectionViolations().map { "redis: \($0)" }
+        checkChunks()
     }
 
     private func readCollections() {
