@@ -174,15 +174,9 @@ package struct PaxosPromises: Sendable {
         }
     }
 
-    /// Preempts every promise when all keys are deleted (FLUSHALL), so that no proposer can write a
-    /// result based on deleted data. The promises are marked overdue, so an owner soon ends each by
-    /// rewriting the key's current state.
-    package mutating func preemptAll() {
-        for index in table.values.indices {
-            table.values[index].ballot = table.values[index].ballot.successor(salt: 0)
-            table.values[index].lastReported = .start
-            table.values[index].transaction = nil
-        }
+    /// Ends all promises up to the limit of a FLUSHALL. The flush rejects those writes anyway.
+    package mutating func endAll(upTo limit: HybridTimestamp) {
+        for (hash, promise) in table where promise.ballot.clock <= limit { remove(hash) }
     }
 
     private mutating func remove(_ hash: KeyHash) {

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// A FLUSHALL in progress. Phase one collects the members' clocks; phase two instructs them to drop
-/// all records up to a later timestamp.
+/// A FLUSHALL in progress. Phase one collects the members' clocks and suspends their Paxos
+/// promises; phase two instructs them to drop all records up to a later timestamp.
 struct PendingFlush {
     let request: RequestID
     /// The members that have not replied in this phase, and the members that have.
@@ -41,6 +41,10 @@ struct FlushCoordinator {
             let text =
                 "a majority of replicas is unreachable for some keys; nothing was deleted"
             return context.reply(.failure(Failure(.unavailable, text)), to: request)
+        }
+        // A single node completes both phases in this call.
+        if !others.isEmpty {
+            replica.flushFences.set(isRaised: true, flushID, of: context.id, context)
         }
         let message = FlushMessage(HybridTimestamp(rawValue: 0))
         for peer in others.sorted() {
@@ -93,6 +97,9 @@ struct FlushCoordinator {
         _ replica: inout LocalReplica
     ) {
         appliedCount += 1
+        if !context.isSoleOwner {
+            replica.flushFences.set(isRaised: false, flushID, of: peer, context)
+        }
         if replica.flush(upTo: limit, flushID, for: peer, context) {
             acknowledge(flushID, for: peer, &context, &replica)
         }
@@ -121,6 +128,7 @@ struct FlushCoordinator {
         if message.limit.rawValue > 0 {
             flushLocally(upTo: message.limit, flushID, for: peer, &context, &replica)
         } else {
+            replica.flushFences.set(isRaised: true, flushID, of: peer, context)
             acknowledge(flushID, for: peer, &context, &replica)
         }
     }
@@ -154,6 +162,7 @@ struct FlushCoordinator {
         if coversAllQuorums(flush.acknowledged, context) {
             return context.reply(.atomic(.ok, .zero), to: flush.request)
         }
+        replica.flushFences.set(isRaised: false, flushID, of: context.id, context)
         let names = flush.waiting.sorted().map { context.name(of: $0) }.joined(separator: ", ")
         let outcome: Failure.Outcome = flush.limit == nil ? .notApplied : .partial
         let failure = Failure(.timedOut, cause: "no reply from \(names)", outcome: outcome)
@@ -165,9 +174,12 @@ struct FlushCoordinator {
     mutating func handleDisconnect(
         from peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        for flushID in pending.keys.sorted() where pending[flushID]?.waiting.contains(peer) == true
-        {
-            pending[flushID]?.waiting.remove(peer)
+        replica.flushFences.liftAll(of: peer)
+        for flushID in pending.keys.sorted() {
+            // A member that has replied in phase one lifts its fence when the link breaks.
+            let wasFenced =
+                pending[flushID]?.limit == nil && pending[flushID]?.acknowledged.remove(peer) != nil
+            guard wasFenced || pending[flushID]?.waiting.remove(peer) != nil else { continue }
             guard let flush = pending[flushID],
                 coversAllQuorums(flush.acknowledged.union(flush.waiting), context)
             else {

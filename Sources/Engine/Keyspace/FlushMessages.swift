@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// Instructs a member to drop all records with timestamps up to `limit`, for FLUSHALL. A limit of 0
-/// only requests a reply, whose frame header carries the member's clock.
+/// suspends the member's Paxos promises and requests a reply, whose frame header carries its clock.
 struct FlushMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.flush
 

@@ -14,9 +14,12 @@ extension LocalReplica {
     ) -> Bool {
         let ballot = promise.ballot
         guard context.isOwner(of: partition) else { return true }
+        // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
+        let firstBallot = promise.transaction?.ballot ?? ballot
         guard context.clock.observe(ballot.clock, at: context.now.wall),
+            !flushFences.isRaised(at: context.now.instant),
             ballot.clock > readReply(key, partition, context).version.clock,
-            ballot.clock > horizons.horizon(of: partition)
+            firstBallot.clock > horizons.horizon(of: partition)
         else { return false }
         guard partitions.countsForQuorum(partition) else { return true }
         guard context.configuration.plantedBug != .forgottenPromises else { return true }

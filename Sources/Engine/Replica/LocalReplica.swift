@@ -18,8 +18,9 @@ package struct LocalReplica: ~Copyable {
     /// Keys that blocked clients of this node wait for, as in BLPOP.
     private(set) var blockedKeys: Set<KeyHash> = []
 
-    // `partitions`, `replyCache` and `spareBatch` may be changed from other files: they do not
-    // depend on the records, and keep their own invariants in private fields.
+    // The following properties may be changed from other files: they do not depend on the records,
+    // and keep their own invariants in private fields.
+    var flushFences = FlushFences()
     var partitions = PartitionStates()
     /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
     /// the proposer fails (rule C6).
@@ -217,7 +218,7 @@ extension LocalReplica {
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
             reset(partition, upTo: limit)
         }
-        promises.preemptAll()
+        promises.endAll(upTo: limit)
         if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
         return !isPersistent
     }
