@@ -176,6 +176,8 @@ package struct Node: ~Copyable {
     private mutating func startReady() {
         // Finishing one request can unblock others, which may also finish immediately.
         repeat {
+            if !replica.promises.freed.isEmpty { resumeWaitingPrepares() }
+            if atomicCommands.transactionQueue.hasReady { startQueuedTransactions() }
             while let key = atomicCommands.ready.popLast() {
                 atomicCommands.startRound(on: key, &context, &replica)
                 dispatchEvents()
@@ -187,6 +189,8 @@ package struct Node: ~Copyable {
             if canStartWaitingRead { startWaitingRead() }
         } while !atomicCommands.ready.isEmpty || context.replies.order.hasReady
             || canStartWaitingRead
+            || !replica.promises.freed.isEmpty
+            || atomicCommands.transactionQueue.hasReady
     }
 
     /// Delivers the queued internal events depth-first: all events caused by one are handled before
@@ -310,6 +314,7 @@ package struct Node: ~Copyable {
             reads.releaseSpareCapacity()
             context.replies.order.releaseSpareCapacity()
             context.replies.budget.forgetSizes()
+            expireWaitingPrepares()
             atomicCommands.resolveOverduePromises(&context, &replica)
             atomicCommands.scanForOrphanChunks(&context, &replica)
             replica.replyCache.expire(now: context.now.instant)

@@ -101,10 +101,10 @@ struct PaxosPromisesTests {
         #expect(Self.grant(6, to: &promises))
     }
 
-    @Test("a replica holds at most 65,536 promises (W6)")
+    @Test("a replica holds at most 262,144 promises (W6)")
     func capacity() {
         var promises = PaxosPromises()
-        for number in 0..<65_536 as Range<UInt64> {
+        for number in 0..<262_144 as Range<UInt64> {
             let isGranted = promises.grant(
                 Self.version(5), "key", KeyHash(bits: number), now: Self.start)
             guard isGranted else {
@@ -112,7 +112,7 @@ struct PaxosPromisesTests {
                 return
             }
         }
-        let next = KeyHash(bits: 65_536)
+        let next = KeyHash(bits: 262_144)
         let isGranted = promises.grant(Self.version(5), "key", next, now: Self.start)
         #expect(!isGranted)
     }

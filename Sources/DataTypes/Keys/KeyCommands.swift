@@ -11,7 +11,7 @@ extension TransactionContext {
             try arguments.requirePairs()
             var isFree = true
             for index in stride(from: 1, to: arguments.count, by: 2) {
-                if try transaction.value(of: try arguments[index]) != nil { isFree = false }
+                if try transaction.stored(try arguments[index]) != nil { isFree = false }
             }
             if isFree { try setAll(&transaction, arguments) }
             return .flag(isFree)

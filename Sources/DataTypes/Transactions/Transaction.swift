@@ -10,12 +10,15 @@ package struct Transaction: Hashable, Sendable {
         case script([UInt8], keys: [[UInt8]], arguments: [[UInt8]])
     }
 
+    /// Maximum number of keys that one transaction may access.
+    package static let maxKeys = 100_000
+
     package private(set) var body: Body
     /// The versions that the WATCHed keys must still have, `.zero` for no value. On a mismatch the
     /// transaction does not run.
     package var watched: [Key: Version] = [:]
     /// For each key pattern that the transaction has looked up so far, as with KEYS or SCAN, the
-    /// keys that match it.
+    /// keys that match it. A pattern begins with the prefix of its database.
     package var keysByPattern: [[UInt8]: [Key]] = [:]
     /// How long a blocking command such as BLPOP is retried while its reply is null. Nil runs it
     /// once.
@@ -24,6 +27,8 @@ package struct Transaction: Hashable, Sendable {
     package var database = 0
     /// Whether the script is forbidden to write, as with EVAL_RO.
     package var isReadOnly = false
+    /// How many owners must store each key before the reply: QUORUM or ALL.
+    package var writeLevel = Consistency.quorum
 
     package init(_ body: Body) { self.body = body }
 

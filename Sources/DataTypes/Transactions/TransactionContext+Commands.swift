@@ -40,8 +40,8 @@ extension TransactionContext {
     /// A pattern that matches the keys of all databases except 0. If there are none, FLUSHDB on
     /// database 0 can flush the entire store at once.
     package static let otherDatabasesPattern = "@db*"
-    /// The internal name of FLUSHDB. The leading space keeps it apart from FLUSHDB itself, which is
-    /// not allowed in a transaction or script.
+    /// The internal name of FLUSHDB. The leading space keeps it apart from FLUSHDB inside a
+    /// transaction or script, which deletes all keys in one step.
     package static let internalFlushCommand = " flushdb"
     package static let onlyDatabaseReply = CommandReply.status("there is no other database")
     /// The number of keys that FLUSHDB deletes per transaction.
@@ -60,15 +60,16 @@ extension TransactionContext {
         + objectCommands
 
     /// The versions of commands such as DEL that are used only inside a transaction or script. Sent
-    /// on their own, these commands do not run as a transaction.
+    /// on their own, these commands have handlers in the front end.
     private static let transactionOnlyCommands: [MultiKeyCommand] = [
-        perKeyCommand("del"), perKeyCommand("unlink"), perKeyCommand("exists", write: false),
-        perKeyCommand("touch", as: "exists", write: false),
+        countingCommand("del", deletes: true), countingCommand("unlink", deletes: true),
+        countingCommand("exists", deletes: false), countingCommand("touch", deletes: false),
+        flushCommand("flushdb", allDatabases: false), flushCommand("flushall", allDatabases: true),
         MultiKeyCommand("mget", -2, (1, -1, 1), "string", "", write: false) {
             (transaction, arguments) throws(CommandFailure) in
             var replies: [CommandReply] = []
             for key in arguments.rest(1) {
-                let value = try transaction.value(of: key)
+                let value = try transaction.stored(key)
                 replies.append(
                     value?.contentType.isCollection == true
                         ? .null : value.map { .bytes($0.bytes) } ?? .null)
@@ -100,11 +101,10 @@ extension TransactionContext {
             return names.isEmpty
                 ? .null : .bytes(transaction.name(of: names[position % names.count]))
         },
-        MultiKeyCommand(internalFlushCommand, -1, (0, 0, 0), "server", "") {
-            (transaction, arguments) throws(CommandFailure) in
-            let isDefaultDatabase = arguments.count == 1
-            if isDefaultDatabase,
-                try transaction.keys(matching: Array(otherDatabasesPattern.utf8)).isEmpty
+        MultiKeyCommand(internalFlushCommand, 1, (0, 0, 0), "server", "") {
+            (transaction, _) throws(CommandFailure) in
+            if transaction.database == 0,
+                try transaction.storedKeys(matching: Array(otherDatabasesPattern.utf8)).isEmpty
             {
                 return onlyDatabaseReply
             }
@@ -185,19 +185,42 @@ extension TransactionContext {
         return .array([.bytes(next?.encoded ?? [UInt8(ascii: "0")]), .array(found)])
     }
 
-    private static func perKeyCommand(
-        _ name: String, as operation: String? = nil, write: Bool = true
-    ) -> MultiKeyCommand {
-        MultiKeyCommand(name, -2, (1, -1, 1), "generic", "", write: write) {
+    /// Defines a command that returns how many of its keys exist.
+    private static func countingCommand(_ name: String, deletes: Bool) -> MultiKeyCommand {
+        MultiKeyCommand(name, -2, (1, -1, 1), "generic", "", write: deletes) {
             (transaction, arguments) throws(CommandFailure) in
-            var count: Int64 = 0
+            var count = 0
             for key in arguments.rest(1) {
-                var value = try transaction.value(of: key)
-                let reply = AtomicCommand(operation ?? name).apply(to: &value, transaction.context)
-                if case .integer(let number) = reply { count += number }
-                try transaction.set(key, to: value)
+                guard try transaction.stored(key) != nil else { continue }
+                count += 1
+                if deletes { try transaction.set(key, to: nil) }
             }
-            return .integer(count)
+            return .count(count)
+        }
+    }
+
+    /// Defines FLUSHDB or FLUSHALL as a step of a transaction, which deletes the keys one by one.
+    private static func flushCommand(_ name: String, allDatabases: Bool) -> MultiKeyCommand {
+        MultiKeyCommand(name, -1, (0, 0, 0), "server", "") {
+            (transaction, arguments) throws(CommandFailure) in
+            for position in 1..<arguments.count {
+                guard ["SYNC", "ASYNC"].contains(try arguments.option(position)) else {
+                    throw .syntax
+                }
+            }
+            let all = [UInt8(ascii: "*")]
+            var keys: [Key]
+            if allDatabases {
+                keys = try transaction.storedKeys(matching: all)
+                keys += try transaction.storedKeys(matching: Array(otherDatabasesPattern.utf8))
+                keys += transaction.values.filter { $1?.contentType.isHidden == false }.keys
+                    .sorted()
+            } else {
+                keys = try transaction.keys(matching: all)
+            }
+            try transaction.prepare(keys)
+            for key in keys { try transaction.set(key.bytes, to: nil) }
+            return .ok
         }
     }
 

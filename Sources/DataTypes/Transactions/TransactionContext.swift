@@ -20,9 +20,10 @@ package struct TransactionContext: Sendable {
     /// The command to use for retries of a blocking command, if it differs from the original.
     package var rewrittenCommand: [[UInt8]]?
     private let keysByPattern: [[UInt8]: [Key]]
-    /// The database whose keys KEYS and SCAN list.
-    private let database: Int
-    private let isReadOnly: Bool
+    /// The database whose keys KEYS and SCAN list, and scripts access.
+    package var database: Int
+    /// Whether scripts are forbidden to write.
+    package var isReadOnly: Bool
     package let context: AtomicCommand.Context
     /// The values that the running command has replaced, oldest first; nil between commands.
     private var undoLog: [(key: Key, value: StoredValue??)]?
@@ -36,6 +37,13 @@ package struct TransactionContext: Sendable {
         self.database = database
         self.isReadOnly = isReadOnly
         self.context = context
+    }
+
+    /// Supplies provisional values for missing keys, so that a script can continue and discover
+    /// which other keys it needs.
+    package mutating func assume(_ guesses: [StoredValue?], for keys: [Key]) {
+        for (key, guess) in zip(keys, guesses) { values[key] = .some(guess) }
+        missingInput = nil
     }
 
     /// Executes one command. A command that fails or lacks input changes no value. Once
@@ -219,10 +227,7 @@ package struct TransactionContext: Sendable {
     /// Returns the keys that match a pattern, taking the transaction's own writes and deletions
     /// into account.
     mutating func keys(matching pattern: [UInt8]) throws(CommandFailure) -> [Key] {
-        guard let found = keysByPattern[pattern] else {
-            missingInput = .keysMatching(pattern)
-            throw CommandFailure(text: "")
-        }
+        let found = try storedKeys(matching: DatabaseKeyPrefix.prefix(database) + pattern)
         let known = Set(found)
         let added = values.filter { key, value in
             guard let value, !value.contentType.isHidden, !known.contains(key),
@@ -232,6 +237,14 @@ package struct TransactionContext: Sendable {
         }
         let remaining = found.filter { key in values[key].map { $0 != nil } ?? true }
         return remaining + added.keys.sorted()
+    }
+
+    /// Returns the keys that matched a pattern before the transaction began. The pattern begins
+    /// with the prefix of its database.
+    mutating func storedKeys(matching pattern: [UInt8]) throws(CommandFailure) -> [Key] {
+        if let found = keysByPattern[pattern] { return found }
+        missingInput = .keysMatching(pattern)
+        throw CommandFailure(text: "")
     }
 
     /// Returns a key's name as clients see it, without the database prefix.

@@ -30,12 +30,14 @@ package struct PaxosPromises: Sendable {
         var preemptedAfterTakeover: [Version] { preempted.suffix(15) + [ballot] }
     }
 
-    /// Limit on open promises, which bounds the table to a few megabytes.
-    private static let maxPromises = 1 << 16
+    /// Limit on open promises, which bounds the table to a few tens of megabytes.
+    private static let maxPromises = 1 << 18
 
     private var table: [KeyHash: Promise] = [:]
     /// The highest ballot ever promised, per hash bucket of keys.
     private var highestBallots: [HybridTimestamp] = []
+    /// The keys whose promise has ended, for prepares that wait. The caller removes the entries.
+    package var freed: [KeyHash] = []
 
     private static let bucketCount = 1 << 10
 
@@ -55,6 +57,9 @@ package struct PaxosPromises: Sendable {
 
     /// The ballot promised for the key, if any. Writes with a lower version are rejected.
     package func ballot(of hash: KeyHash) -> Version? { table[hash]?.ballot }
+
+    /// The transaction that holds the key's promise, if any.
+    package func transaction(of hash: KeyHash) -> CommitRecord.ID? { table[hash]?.transaction }
 
     /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
     /// so a promise on another key can make the result false.
@@ -169,6 +174,7 @@ package struct PaxosPromises: Sendable {
             table[hash]?.ballot = earlier
             table[hash]?.preempted.removeLast()
             table[hash]?.transaction = nil
+            freed.append(hash)
         } else {
             remove(hash)
         }
@@ -181,6 +187,7 @@ package struct PaxosPromises: Sendable {
 
     private mutating func remove(_ hash: KeyHash) {
         table[hash] = nil
+        freed.append(hash)
         if table.isEmpty, table.capacity > 512 { table = [:] }
     }
 

@@ -11,6 +11,8 @@ package enum WriteAdmission: UInt8, Sendable {
     case repair
     /// All of it. The write belongs to a command that does not add data.
     case removal
+    /// All of it. The write belongs to a transaction for which the replica had the memory.
+    case reserved
 }
 
 /// A one-byte tag, stored with each value, that describes its format: `bytes`, `text` or `json`.

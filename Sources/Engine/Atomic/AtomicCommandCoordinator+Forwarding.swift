@@ -166,6 +166,7 @@ extension AtomicCommandCoordinator {
     mutating func failAll(
         at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        activeTransactions = activeTransactions.filter { $0.value.coordinator != owner }
         failOutcomeQueries(at: owner, &context, &replica)
         for requestID in forwarded.filter({ $0.value.proposer == owner }).keys.sorted() {
             recoverOutcome(requestID, &context, &replica)

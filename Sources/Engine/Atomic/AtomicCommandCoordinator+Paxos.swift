@@ -36,6 +36,8 @@ extension AtomicCommandCoordinator {
         switch purpose {
         case .atomic: continueRound(on: key, reading: outcome, &context, &replica)
         case .transaction(let id, _): run(id, reading: key, outcome, &context, &replica)
+        case .commitPart(let transaction):
+            handleCommitPart(outcome, of: transaction, &context, &replica)
         case .outcomeRecovery(let requestID):
             handleRecoveryRead(requestID, outcome, &context, &replica)
         case .chunk(let collection, let name):

@@ -24,9 +24,11 @@ extension AtomicCommandCoordinator {
     mutating func resolveOverduePromises(
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        let now = context.now.instant
+        activeTransactions = activeTransactions.filter { now < $0.value.deadline }
         guard !replica.promises.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
         let overdue = replica.overduePromises(
-            since: context.now.instant - context.timeouts.retry * 2, now: context.now.instant)
+            since: now - context.timeouts.retry * 2, now: now)
         for transaction in overdue.transactions {
             resolveTransaction(transaction, &context, &replica)
         }

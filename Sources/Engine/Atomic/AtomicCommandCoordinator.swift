@@ -11,7 +11,12 @@ struct AtomicCommandCoordinator {
     var count = 0
     /// The transactions that this node coordinates, by ID.
     var transactions: [UInt64: RunningTransaction] = [:]
+    var transactionQueue = TransactionQueue()
+    var spaceReservations = SpaceReservations()
     var commitIDs = CommitIDPool()
+    /// The large transactions of any node that have reported progress, and are not recovered before
+    /// the deadline.
+    var activeTransactions: [CommitRecord.ID: (coordinator: NodeID, deadline: Instant)] = [:]
     /// The abandoned transactions that this node is recovering, by commit record.
     var transactionRecoveries: [CommitRecord.ID: TransactionRecovery] = [:]
     /// Commands forwarded to other proposers, by the request ID of the `forward` message.
@@ -97,6 +102,10 @@ struct TransactionRecovery {
     var hasFailed = false
     /// The encoded commit record, used to delete it only if it is unchanged.
     var value: [UInt8] = []
+    var unwritten: ArraySlice<Record> = []
+    /// The keys of the commit record's parts, and those that have not been read yet.
+    var parts: [Key] = []
+    var unreadParts: ArraySlice<Key> = []
 }
 
 /// An atomic command that is queued on the proposer for its key.

@@ -66,13 +66,9 @@ extension PaxosPrepareMessage: PeerMessage {
         _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
         guard let (promise, key) = decode(body) else { return false }
-        if node.replica.handlePrepare(
-            promise, on: key, Slot(of: key.bytes).partition, &node.context)
-        {
-            let reply = node.replica.replicaRead(key, wantsValue: promise.wantsValue, &node.context)
-            _ = node.context.send(.readReply, envelope.request, reply.body, to: envelope.sender)
-        } else {
-            _ = node.context.send(PrepareRejectedMessage(), envelope.request, to: envelope.sender)
+        let (request, sender) = (envelope.request, envelope.sender)
+        if !node.replica.deferPrepare(promise, on: key, request, from: sender, node.context) {
+            node.replica.answer(promise, on: key, request, to: sender, &node.context)
         }
         return true
     }

@@ -82,15 +82,17 @@ extension NodeContext {
     /// - Parameters:
     ///   - isSingleRecord: Whether the record is valid without any other record being written.
     ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
+    ///   - reservedOn: The nodes on which a transaction has reserved the memory for the record.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
-        replies: [UInt8] = [], admission: WriteAdmission = .ordinary
+        replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
+        level: Consistency = .quorum, reservedOn: [NodeID] = []
     ) {
         let partition = Partition(of: record.key)
         let owners = topology?.owners(of: partition) ?? []
         let writesLocallyLast = isSingleRecord && owners.count > 1
         let coordinator = WriteCoordinator(
-            owners: owners, level: .quorum, version: record.version, versionSource: .existing,
+            owners: owners, level: level, version: record.version, versionSource: .existing,
             deferredLocal: writesLocallyLast ? id : nil)
         events.append(
             .write(
@@ -98,6 +100,6 @@ extension NodeContext {
                     coordinator: coordinator, record: record.encoded(), partition: partition,
                     purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
                     startedAt: now.instant, ballot: record.version, forwardedReplies: replies,
-                    admission: admission)))
+                    admission: admission, reservedOn: reservedOn)))
     }
 }

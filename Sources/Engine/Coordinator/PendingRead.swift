@@ -20,6 +20,8 @@ struct PendingRead {
         /// A transaction's read. If it carries the ID of the transaction's commit record, it also
         /// locks the key against other writers (an intent) until the transaction is resolved.
         case transaction(UInt64, CommitRecord.ID?)
+        /// The read of one part of a large commit record, to recover its transaction.
+        case commitPart(CommitRecord.ID)
         /// A quorum read that copies a failed proposer's write to a majority by read repair, so
         /// that the outcome of a forwarded command can be determined.
         case outcomeRecovery(UInt64)

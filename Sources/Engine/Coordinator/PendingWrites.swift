@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 
 /// State of a write on the general path. It remains after the client's reply, while
 /// acknowledgements from the remaining replicas are expected.
@@ -48,9 +49,22 @@ struct PendingWrite {
     /// `ReplyCache` (rule C6).
     var forwardedReplies: [UInt8] = []
     var admission = WriteAdmission.ordinary
+    /// The nodes on which a transaction has reserved the memory for this write.
+    var reservedOn: [NodeID] = []
 }
 
 extension PendingWrite {
+    func admission(on node: NodeID) -> WriteAdmission {
+        reservedOn.contains(node) ? .reserved : admission
+    }
+
+    /// Encodes the `write` message for a replica.
+    func messageBody(_ admission: WriteAdmission) -> [UInt8] {
+        var message = WriteMessage(expected: expected, ballot: ballot)
+        message.admission = admission
+        return message.encoded(with: record, replies: forwardedReplies)
+    }
+
     /// Whether the write is a read repair, which copies an existing record to a stale replica.
     var isRepair: Bool { if case .readRepair = purpose { true } else { false } }
 

@@ -96,12 +96,18 @@ struct ReadPath: ~Copyable {
                 }
             }
         }
-        if let localRequest { readLocalReplica(localRequest, for: id, &context, &replica) }
+        if let localRequest {
+            readLocalReplica(
+                wantsValue: localRequest.wantsValue, for: id, mayWait: true, &context, &replica)
+        }
         for owner in unreachable { fail(.unreachable, of: id, from: owner, &context, &replica) }
     }
 
-    private mutating func readLocalReplica(
-        _ request: ReadCoordinator.ReplicaRequest, for id: UInt64, _ context: inout NodeContext,
+    /// Serves a read's request to this node's own replica.
+    ///
+    /// - Parameter mayWait: Whether a prepare may wait for the key's current promise to end.
+    mutating func readLocalReplica(
+        wantsValue: Bool, for id: UInt64, mayWait: Bool, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         guard let key = generalPath[id]?.key, let partition = generalPath[id]?.partition else {
@@ -112,6 +118,13 @@ struct ReadPath: ~Copyable {
                 .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, &context,
                 &replica)
         }
+        if mayWait, var promise = generalPath[id]?.promise {
+            promise.wantsValue = wantsValue
+            let isDeferred = key.bytes.withUnsafeBytes {
+                replica.deferPrepare(promise, on: $0, id, from: context.id, context)
+            }
+            if isDeferred { return }
+        }
         if let promise = generalPath[id]?.promise,
             !key.bytes.withUnsafeBytes({
                 replica.handlePrepare(promise, on: $0, partition, &context)
@@ -120,7 +133,7 @@ struct ReadPath: ~Copyable {
             return fail(.refused(.conflict), of: id, from: context.id, &context, &replica)
         }
         var reply = key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
-        if request.wantsValue, reply.state != .absent, reply.state != .evicted {
+        if wantsValue, reply.state != .absent, reply.state != .evicted {
             reply.record = replica.loadRecord(key, partition, &context)
         }
         handleReadReply(reply, of: id, from: context.id, epoch: 0, &context, &replica)
@@ -238,7 +251,7 @@ struct ReadPath: ~Copyable {
         _ replica: inout LocalReplica
     ) {
         switch read.purpose {
-        case .atomic, .transaction, .outcomeRecovery, .chunk, .writeConflict:
+        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
         default: break
         }
@@ -259,7 +272,7 @@ struct ReadPath: ~Copyable {
         case .delete(let request, let level, let retrying):
             delete(read, outcome, level: level, retrying: retrying, request, &context)
         case .expire(let change): expire(read, outcome, change, &context)
-        case .atomic, .transaction, .outcomeRecovery, .chunk, .writeConflict: break
+        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict: break
         case .set(let request, var mutation, let level, let keepsExpiry):
             if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
             mutation.versionChoice = versionChoice(after: read, context)
@@ -289,7 +302,7 @@ extension PendingRead.Purpose {
         switch self {
         case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
         case .expire(let change): change.request
-        case .atomic, .transaction, .outcomeRecovery, .chunk, .writeConflict: nil
+        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict: nil
         }
     }
 }

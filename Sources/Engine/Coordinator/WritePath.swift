@@ -132,18 +132,15 @@ struct WritePath: ~Copyable {
         _ replica: inout LocalReplica
     ) {
         guard let write = generalPath[id] else { return }
-        let hasRemoteTargets = owners.count > 1 || owners.first != context.id
-        var message = WriteMessage(expected: write.expected, ballot: write.ballot)
-        message.admission = write.admission
-        let body =
-            hasRemoteTargets
-            ? message.encoded(with: write.record, replies: write.forwardedReplies) : []
+        var body: (bytes: [UInt8], admission: WriteAdmission?) = ([], nil)
         var replies: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != context.id {
+            let admission = write.admission(on: owner)
+            if body.admission != admission { body = (write.messageBody(admission), admission) }
             // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
             let isSent =
                 !(isFirst && !context.isReachable(owner))
-                && context.send(.write, id, body, to: owner, deadline: write.deadline)
+                && context.send(.write, id, body.bytes, to: owner, deadline: write.deadline)
             // A failed retransmission proves nothing, because an earlier copy may have arrived.
             if !isSent, isFirst { replies.append((owner, .unreachable)) }
         }

@@ -83,6 +83,11 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case outcomeReply = 87
     /// A node's settings, state and progress marker.
     case memberReport = 95
+    /// Requests the memory that a node has left for the writes of transactions.
+    case spaceQuery = 96
+    case spaceReply = 97
+    /// Reports that a large transaction is making progress and needs no recovery yet.
+    case transactionProgress = 98
 }
 
 extension PeerMessageKind {
@@ -143,6 +148,9 @@ extension PeerMessageKind {
         case .readBatchReply: ReadBatchReplyMessage.self
         case .outcomeQuery: ForwardedCommandOutcomeQuery.self
         case .outcomeReply: OutcomeReply.self
+        case .spaceQuery: SpaceQueryMessage.self
+        case .spaceReply: SpaceReplyMessage.self
+        case .transactionProgress: TransactionProgressMessage.self
         }
     }
 

@@ -33,7 +33,7 @@ extension LocalReplica {
     {
         merge(
             write.record, expected: write.expected, ballot: write.ballot,
-            admission: write.admission, &context)
+            admission: write.admission(on: context.id), &context)
     }
 
     /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.

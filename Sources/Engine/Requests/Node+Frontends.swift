@@ -34,6 +34,16 @@ extension Node {
         guard admit(.transaction(transaction), request) else { return }
         atomicCommands.run(transaction, request, &context, &replica)
         dispatchEvents()
+        startQueuedTransactions()
+        resumeWaitingPrepares()
+    }
+
+    /// Starts the transactions that no longer wait for others on this node.
+    mutating func startQueuedTransactions() {
+        while let id = atomicCommands.transactionQueue.takeReady() {
+            atomicCommands.startQueued(id, &context, &replica)
+            dispatchEvents()
+        }
     }
 
     /// Whether a read of the key may find a chunked collection (design decision 0048), as far as

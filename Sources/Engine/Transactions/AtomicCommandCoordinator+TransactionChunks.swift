@@ -73,10 +73,8 @@ extension AtomicCommandCoordinator {
         guard !chunks.isEmpty else { return false }
         transactions[id]?.records.removeAll(where: \.contentType.isChunk)
         transactions[id]?.chunks.added = chunks.map(\.key)
-        transactions[id]?.stage = .storingChunks
-        transactions[id]?.outstanding = chunks.count
-        let admission = transactions[id]?.admission ?? .ordinary
-        for chunk in chunks { context.write(chunk, for: .transaction(id), admission: admission) }
+        transactions[id]?.unwritten = chunks[...]
+        writeStep(.storingChunks, of: id, &context)
         return true
     }
 

@@ -9,7 +9,8 @@ extension AtomicCommandCoordinator {
     mutating func resolveTransaction(
         _ transaction: CommitRecord.ID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard transactionRecoveries[transaction] == nil else { return }
+        guard transactionRecoveries[transaction] == nil, activeTransactions[transaction] == nil
+        else { return }
         transactionRecoveries[transaction] = TransactionRecovery()
         // Rewriting the commit record's key under a higher Paxos ballot stops the transaction's
         // coordinator from committing if it has not done so yet.
@@ -34,36 +35,66 @@ extension AtomicCommandCoordinator {
             transactionRecoveries[transaction] = nil
             return replica.freeIntents(of: transaction)
         }
+        let parts = record.records.filter { $0.contentType == .commit }.map(\.key)
         transactionRecoveries[transaction] = TransactionRecovery(
-            outstanding: record.records.count, value: value)
-        for record in record.records {
-            context.write(record, for: .transactionRecovery(transaction), admission: .removal)
-        }
+            value: value, unwritten: parts.isEmpty ? record.records[...] : [], parts: parts,
+            unreadParts: parts[...])
+        continueRecovery(of: transaction, &context, &replica)
     }
 
-    /// Handles the outcome of one write of a recovered transaction. Once all writes have succeeded,
-    /// releases the intents and deletes the commit record.
+    /// Handles the result of reading one part of a commit record. Parts are deleted only after all
+    /// keys were written, so a missing part leaves nothing to do.
+    mutating func handleCommitPart(
+        _ outcome: ReadCoordinator.Outcome, of transaction: CommitRecord.ID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        switch outcome {
+        case .value(let record):
+            let part = CommitRecord(decoding: record.value)
+            transactionRecoveries[transaction]?.unwritten = part?.records[...] ?? []
+            transactionRecoveries[transaction]?.hasFailed = part == nil
+        case .failed: transactionRecoveries[transaction]?.hasFailed = true
+        case .absent, .tombstone, .expired, .evicted: break
+        }
+        continueRecovery(of: transaction, &context, &replica)
+    }
+
+    /// Handles the outcome of one write of a recovered transaction.
     mutating func handleRecoveryWrite(
         _ outcome: WriteCoordinator.Outcome, of transaction: CommitRecord.ID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard var recovery = transactionRecoveries[transaction] else { return }
-        recovery.outstanding -= 1
-        if case .failed = outcome { recovery.hasFailed = true }
-        transactionRecoveries[transaction] = recovery.outstanding > 0 ? recovery : nil
-        guard recovery.outstanding == 0, !recovery.hasFailed else { return }
-        context.metrics.transactionsRecovered += 1
-        replica.freeIntents(of: transaction)
-        let delete = AtomicCommand([Array("delifeq".utf8), recovery.value])
-        let deadline = context.now.instant + context.timeouts.operation
-        execute(delete, on: transaction.key, .none, until: deadline, &context, &replica)
+        transactionRecoveries[transaction]?.outstanding -= 1
+        if case .failed = outcome { transactionRecoveries[transaction]?.hasFailed = true }
+        guard transactionRecoveries[transaction]?.outstanding == 0 else { return }
+        continueRecovery(of: transaction, &context, &replica)
     }
 
-    /// Deletes the commit record of a transaction coordinated by this node, after all of its keys
-    /// have been written.
-    mutating func deleteCommitRecord(_ transaction: CommitRecord.ID, _ context: inout NodeContext) {
-        context.write(
-            Record(transaction.key, nil, context.clock.nextBallot(at: context.now.wall)),
-            for: .cleanup, admission: .removal)
+    /// Writes the next records or reads the next part. Once all writes have succeeded, releases the
+    /// intents and deletes the commit record.
+    private mutating func continueRecovery(
+        of transaction: CommitRecord.ID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var recovery = transactionRecoveries.removeValue(forKey: transaction),
+            !recovery.hasFailed
+        else { return }
+        let deadline = context.now.instant + context.timeouts.operation
+        let step = recovery.unwritten.takeStep()
+        if !step.isEmpty {
+            recovery.outstanding = step.count
+            // The coordinator reserved the memory before it committed.
+            for record in step {
+                context.write(record, for: .transactionRecovery(transaction), admission: .reserved)
+            }
+        } else if let part = recovery.unreadParts.popFirst() {
+            context.read(part, under: nil, for: .commitPart(transaction), until: deadline)
+        } else {
+            context.metrics.transactionsRecovered += 1
+            replica.freeIntents(of: transaction)
+            deleteCommitRecords(recovery.parts, &context)
+            let delete = AtomicCommand([Array("delifeq".utf8), recovery.value])
+            return execute(delete, on: transaction.key, .none, until: deadline, &context, &replica)
+        }
+        transactionRecoveries[transaction] = recovery
     }
 }

@@ -3,86 +3,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The coordinator's state for a transaction in progress (design decision 0037). The transaction
-/// reads its keys under intents, which are Paxos promises that cannot be preempted, and then writes
-/// all of its changes or none.
-struct RunningTransaction {
-    enum Stage {
-        /// The keys are being read, and nothing has been written yet.
-        case reading
-        /// The new chunks of large collections are being written.
-        case storingChunks
-        /// The commit record is being written.
-        case committing
-        /// The keys are being written, after the commit record if one is needed.
-        case writing
-    }
-
-    let request: RequestID
-    var transaction: Transaction
-    /// When the transaction stops retrying or blocking and replies to the client.
-    var deadline: Instant
-    var stage = Stage.reading
-    /// Number of reads or writes in flight.
-    var outstanding = 0
-    /// The values read so far; nil for a key that has no value.
-    var values: [Key: StoredValue?] = [:]
-    /// The versions read so far, in the form that WATCH compares.
-    var versions: [Key: Version] = [:]
-    var ballots: [Key: Version] = [:]
-    /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
-    /// ballots to lock its keys.
-    var commit: CommitRecord.ID?
-    /// The records that the transaction writes.
-    var records: [Record] = []
-    var admission = WriteAdmission.ordinary
-    var chunks = TransactionChunkState()
-    /// The version of the collection of which an earlier attempt found a chunk missing.
-    var versionWithMissingChunks: Version?
-    /// The failure of a read or write in the current attempt, if any.
-    var failure: Failure?
-    var reply = CommandReply.null
-    var messages: [(channel: [UInt8], payload: [UInt8])] = []
-    var receivers = ReceiverCounts()
-    /// Whether the keys are read without locking them (without intents). A blocking command such as
-    /// BLPOP first checks in this way whether it has anything to write.
-    var isProbing: Bool
-    /// Number of restarts, after conflicts or while blocked.
-    var attempts = 0
-    /// Whether the transaction is paused, or has been woken early by a write to one of its keys.
-    var pauseState = PauseState.none
-    /// The keys on which a blocking command is waiting.
-    var blockedKeys: Set<KeyHash> = []
-
-    enum PauseState { case none, paused, woken }
-
-    /// Records the outcome of reading one key. Returns true once no read is outstanding.
-    fileprivate mutating func recordRead(_ key: Key, _ outcome: ReadCoordinator.Outcome) -> Bool {
-        var (value, version): (StoredValue?, Version) = (nil, .zero)
-        switch outcome {
-        case .value(let record): (value, version) = (StoredValue(record), record.version)
-        case .tombstone(let last), .evicted(let last), .expired(let last): version = last
-        case .absent, .failed: break
-        }
-        if value == nil, InternalKey.contains(key.bytes) {
-            chunks.unavailable[key] = if case .evicted = outcome { true } else { false }
-        }
-        values[key] = .some(value)
-        versions[key] = version.watched(hasValue: value != nil)
-        outstanding -= 1
-        return outstanding == 0
-    }
-
-    /// Whether this is a blocking command, such as BLPOP, that has found no data and is waiting.
-    var isBlocked: Bool {
-        transaction.blockTimeout != nil && isProbing && attempts > 0 && stage == .reading
-    }
-}
-
 extension AtomicCommandCoordinator {
-    /// Maximum number of keys that one transaction may access.
-    private static let maxKeys = 10_000
-
     /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
     /// keys that match a pattern, with an effect that asks the runtime to list them.
     mutating func run(
@@ -90,19 +11,42 @@ extension AtomicCommandCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard context.requireClusterTime(request) else { return }
-        guard transactions.count < context.limits.maxPendingOperations / 16 else {
-            context.metrics.overloaded += 1
-            let text = "too many scripts and transactions are in progress; nothing was written"
-            return context.reply(.failure(Failure(.overloaded, text)), to: request)
-        }
         let duration = transaction.blockTimeout ?? context.timeouts.operation
         let id = context.nextID()
+        let keys = transaction.keys
         transactions[id] = RunningTransaction(
-            request: request, transaction: transaction,
+            request: request, transaction: transaction, weight: keys.count + transaction.size >> 10,
+            isBlind: transaction.isBlind,
             deadline: duration == .seconds(Int64.max)
                 ? .distantFuture : context.now.instant + duration,
             isProbing: transaction.blockTimeout != nil)
-        read(transaction.keys, for: id, &context, &replica)
+        // A single node completes each transaction before it starts the next.
+        if transaction.blockTimeout != nil || context.isSoleOwner {
+            read(keys, for: id, &context, &replica)
+        } else {
+            enqueue(id)
+        }
+    }
+
+    private mutating func enqueue(_ id: UInt64) {
+        guard let run = transactions[id] else { return }
+        transactionQueue.add(id, keys: run.transaction.keys, weight: run.weight)
+    }
+
+    /// Starts a transaction whose turn has come. Waiting does not count towards its timeout, unless
+    /// the transactions before it are failing.
+    mutating func startQueued(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let run = transactions[id] else { return }
+        if run.transaction.blockTimeout == nil {
+            guard !run.followsFailure || context.now.instant < run.deadline else {
+                return finishTransaction(id, .failure(Self.queueTimeout), &context, &replica)
+            }
+            transactions[id]?.deadline = context.now.instant + context.timeouts.operation
+        }
+        refreshSpaceReports(&context)
+        read(run.transaction.keys, for: id, &context, &replica)
     }
 
     private mutating func read(
@@ -110,29 +54,62 @@ extension AtomicCommandCoordinator {
     ) {
         guard var run = transactions[id] else { return }
         var missing = Set(keys).filter { run.values[$0] == nil }.sorted()
-        guard run.values.count + missing.count <= Self.maxKeys else {
+        guard run.values.count + missing.count <= Transaction.maxKeys else {
             let text =
                 "transaction accesses \(run.values.count + missing.count) keys, the limit"
-                + " is \(Self.maxKeys); nothing was written"
+                + " is \(Transaction.maxKeys); nothing was written"
             return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
         }
         missing = run.loadLocalChunks(among: missing, &context, &replica)
-        run.outstanding = missing.count
+        run.unread = missing[...]
+        transactions[id] = run
+        continueReading(id, &context, &replica)
+    }
+
+    /// Size in bytes assumed for a value that this node does not store.
+    private static let remoteValueEstimate = 8 << 10
+
+    /// Reads the next keys, or executes the transaction if none is left or a read has failed.
+    private mutating func continueReading(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var run = transactions.removeValue(forKey: id) else { return }
+        guard !run.unread.isEmpty, run.failure == nil else {
+            transactions[id] = run
+            return evaluate(id, &context, &replica)
+        }
+        // The reads of a single node finish at once, and each further step would nest its calls.
+        let isLocal = context.isSoleOwner
+        let keys = run.unread.takeStep { key in
+            guard !isLocal else { return 0 }
+            let partition = Partition(of: key)
+            return context.isOwner(of: partition)
+                ? replica.valueLength(of: key, partition) : Self.remoteValueEstimate
+        }
+        run.outstanding = keys.count
         if !run.isProbing {
-            for key in missing where !InternalKey.contains(key.bytes) {
+            for key in keys where !InternalKey.contains(key.bytes) {
                 run.ballots[key] = context.clock.nextBallot(at: context.now.wall)
             }
-            if run.commit == nil, let first = missing.first, let ballot = run.ballots[first] {
+            if run.commit == nil, let first = keys.first, let ballot = run.ballots[first] {
                 run.commit = CommitRecord.ID(
                     partition: Partition(of: first), index: commitIDs.allocate(), ballot: ballot)
             }
         }
         transactions[id] = run
-        guard !missing.isEmpty else { return evaluate(id, &context, &replica) }
-        for key in missing {
+        reportProgress(of: run, &context)
+        for key in keys {
             context.read(
                 key, under: run.ballots[key], for: .transaction(id, run.commit),
                 until: context.now.instant + context.timeouts.operation)
+        }
+    }
+
+    /// Keeps the replicas from recovering a large transaction while it performs its next step.
+    func reportProgress(of run: RunningTransaction, _ context: inout NodeContext) {
+        guard run.isLarge, let commit = run.commit, !context.isSoleOwner else { return }
+        for member in context.topology?.members ?? [] {
+            _ = context.send(TransactionProgressMessage(commit), 0, to: member.id)
         }
     }
 
@@ -145,7 +122,8 @@ extension AtomicCommandCoordinator {
             transactions[id]?.failure = quorumFailure.failure(naming: { context.name(of: $0) })
         }
         // Mutate in place: copying thousands of values once per key would take seconds.
-        if transactions[id]?.recordRead(key, outcome) == true { evaluate(id, &context, &replica) }
+        guard transactions[id]?.recordRead(key, outcome) == true else { return }
+        continueReading(id, &context, &replica)
     }
 
     /// Executes the transaction once all reads have finished. Depending on the result, it then
@@ -190,10 +168,13 @@ extension AtomicCommandCoordinator {
             let request = run.request
             releaseIntents(id, &context, &replica)
             transactions[id] = nil
+            transactionQueue.remove(id)
             return context.effects.append(.listKeys(pattern, request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
-        let changed = transactionContext.values.filter { run.values[$0.key] != .some($0.value) }
+        let changed = transactionContext.values.filter {
+            run.isBlind && $0.value != nil || run.values[$0.key] != .some($0.value)
+        }
         guard !changed.isEmpty else {
             if run.transaction.blockTimeout != nil, run.reply == .null {
                 transactions[id]?.transaction.rewrite(transactionContext.rewrittenCommand)
@@ -203,9 +184,10 @@ extension AtomicCommandCoordinator {
         }
         guard !run.isProbing else {
             run.isProbing = false
-            (run.values, run.versions, run.chunks) = ([:], [:], TransactionChunkState())
+            run.reset()
             transactions[id] = run
-            return read(run.transaction.keys, for: id, &context, &replica)
+            return context.isSoleOwner
+                ? read(run.transaction.keys, for: id, &context, &replica) : enqueue(id)
         }
         run.admission = WriteAdmission(changing: run.values, to: changed)
         run.records = changed.sorted { $0.key < $1.key }.flatMap { key, value in
@@ -213,109 +195,11 @@ extension AtomicCommandCoordinator {
         }
         run.findDroppedChunks()
         transactions[id] = run
-        if run.records.count > 1, context.isSoleOwner {
-            guard context.configuration.plantedBug != .unbatchedTransactions else {
-                return writeRecords(of: id, &context)
-            }
-            let failure = replica.writeLocally(batch: run.records, run.admission, &context)
-            if failure == nil { transactions[id]?.stage = .writing }
-            return conclude(id, failure, &context, &replica)
-        }
-        if !writeChunks(of: id, &context) { commit(id, &context, &replica) }
-    }
-
-    private mutating func commit(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard let run = transactions[id] else { return }
-        // A transaction that writes one key is atomic without a commit record.
-        guard run.records.count > 1, let commit = run.commit,
-            context.configuration.plantedBug != .partialTransactions
-        else { return writeRecords(of: id, &context) }
-        writeCommitRecord(
-            CommitRecord(id: commit, records: run.records), of: id, &context, &replica)
-    }
-
-    private mutating func writeCommitRecord(
-        _ commit: CommitRecord, of id: UInt64, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) {
-        let value = commit.encoded()
-        guard value.count <= CommitRecord.maxSize else {
-            let text =
-                "transaction writes \(value.count) bytes, the limit is"
-                + " \(CommitRecord.maxSize); nothing was written"
-            return conclude(id, Failure(.tooLarge, text), &context, &replica)
-        }
-        transactions[id]?.stage = .committing
-        transactions[id]?.outstanding = 1
-        // Write the commit record. A replica that recovers the transaction reads the same key under
-        // a higher Paxos ballot, so this write is rejected if recovery has got there first.
-        context.write(
-            Record(
-                key: commit.id.key, version: commit.id.ballot, kind: .value,
-                expiry: context.now.wall + CommitRecord.ttl, contentType: .commit, value: value
-            ),
-            for: .transaction(id), admission: transactions[id]?.admission ?? .ordinary)
-    }
-
-    private mutating func writeRecords(of id: UInt64, _ context: inout NodeContext) {
-        guard let run = transactions[id] else { return }
-        // The commit record was admitted, and is deleted once the same bytes are under their keys.
-        let isCommitted = run.stage == .committing
-        let admission = isCommitted && run.admission == .ordinary ? .repair : run.admission
-        let records = run.records
-        transactions[id]?.stage = .writing
-        transactions[id]?.outstanding = records.count
-        for record in records {
-            context.write(
-                record, for: .transaction(id), isSingleRecord: records.count == 1,
-                admission: admission)
-        }
-    }
-
-    /// Handles the outcome of writing the commit record or one of the transaction's keys.
-    mutating func run(
-        _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) {
-        guard var run = transactions[id] else { return }
-        run.outstanding -= 1
-        switch outcome {
-        case .written: break
-        case _ where run.stage == .storingChunks: run.failure = outcome.chunkFailure(context)
-        // Once the transaction has committed, only FLUSHALL can supersede its writes, so this
-        // conflict is not a failure.
-        case .conflict where run.stage == .writing && run.records.count > 1: break
-        case .conflict(_, let isDefinite):
-            let text = "conflict with a concurrent write to one of the transaction's keys"
-            run.failure = Failure(
-                .conflict, cause: text, outcome: isDefinite ? .notApplied : .unknown)
-        case .failed(let quorumFailure):
-            run.failure = quorumFailure.failure(naming: { context.name(of: $0) })
-        }
-        transactions[id] = run
-        guard run.outstanding == 0 else { return }
-        guard let failure = run.failure else {
-            guard run.stage != .storingChunks else { return commit(id, &context, &replica) }
-            guard run.stage == .writing else { return writeRecords(of: id, &context) }
-            if run.records.count > 1, let commit = run.commit {
-                deleteCommitRecord(commit, &context)
-            }
-            return conclude(id, nil, &context, &replica)
-        }
-        let isCommitted = run.stage == .writing && run.records.count > 1
-        guard isCommitted || !failure.isDefinite else {
-            return conclude(id, failure, &context, &replica)
-        }
-        let result: Failure.Outcome = isCommitted ? .committed : .unknown
-        finishTransaction(
-            id, .failure(Failure(failure.code, cause: failure.cause, outcome: result)),
-            isResolved: false, &context, &replica)
+        beginWriting(id, &context, &replica)
     }
 
     /// Ends an attempt that wrote all of its records or, with a failure, none of them.
-    private mutating func conclude(
+    mutating func conclude(
         _ id: UInt64, _ failure: Failure?, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
@@ -333,8 +217,8 @@ extension AtomicCommandCoordinator {
         finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
     }
 
-    /// Releases the transaction's locks (intents) on the keys that it does not write, and its
-    /// commit ID. A write releases the lock on its own key.
+    /// Releases the transaction's locks (intents) on the keys that it does not write, its commit
+    /// ID and its reserved memory. A write releases the lock on its own key.
     private mutating func releaseIntents(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
@@ -344,6 +228,10 @@ extension AtomicCommandCoordinator {
             releasePromise(run.ballots[key], on: key, &context, &replica)
         }
         if let commit = run.commit { commitIDs.release(commit.index) }
+        deleteCommitRecords(run.commitParts.map(\.key), &context)
+        spaceReservations.release(run.space)
+        transactions[id]?.commitParts = []
+        transactions[id]?.space = SpaceClaim()
         transactions[id]?.ballots = [:]
         transactions[id]?.commit = nil
     }
@@ -352,12 +240,17 @@ extension AtomicCommandCoordinator {
     ///
     /// - Parameter isResolved: False if writes of the transaction may still be applied. Its key
     ///   locks (intents) then remain, and the replicas complete or abort it.
-    private mutating func finishTransaction(
+    mutating func finishTransaction(
         _ id: UInt64, _ response: Response, isResolved: Bool = true, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         if isResolved { releaseIntents(id, &context, &replica) }
         guard let run = transactions.removeValue(forKey: id) else { return }
+        spaceReservations.release(run.space)
+        let successors = transactionQueue.remove(id)
+        if case .failure = response {
+            for successor in successors { transactions[successor]?.followsFailure = true }
+        }
         context.metrics.atomicCommands += 1
         if case .atomic = response {
             for (channel, payload) in run.messages {
@@ -369,7 +262,7 @@ extension AtomicCommandCoordinator {
 
     /// Restarts a transaction that lost a conflict without writing anything, after a randomised
     /// exponential backoff. Gives up at the deadline.
-    private mutating func retryAfterConflict(
+    mutating func retryAfterConflict(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         context.metrics.atomicCommandRetries += 1
@@ -385,75 +278,18 @@ extension AtomicCommandCoordinator {
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
         // conflict.
         let maxRoundTrips = UInt64(1) << UInt64(min(run.attempts + 1, 6))
+        let random = FastHash.fold(context.nextID(), context.clock.origin)
         pause(
-            id, for: context.nearestRoundTrip * Int(1 + context.nextID() % maxRoundTrips), &context,
-            &replica)
+            id, for: context.nearestRoundTrip * Int(1 + random % maxRoundTrips), &context, &replica)
     }
 
-    /// Pauses a blocking command that found no data. It polls again within 100 ms, or earlier if
-    /// one of its keys is written.
-    private mutating func block(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard let run = transactions[id], context.now.instant < run.deadline else {
-            return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
-        }
-        transactions[id]?.isProbing = true
-        let remaining =
-            run.deadline == .distantFuture ? .seconds(1) : run.deadline - context.now.instant
-        pause(
-            id, for: min(remaining, .milliseconds(min(100, 10 + Int64(run.attempts)))), &context,
-            &replica)
-        guard run.blockedKeys.isEmpty else { return }
-        let blockedKeys = Set(
-            run.transaction.keys.map { key in
-                key.bytes.withUnsafeBytes {
-                    replica.store.hash(of: $0, partition: Partition(of: key))
-                }
-            })
-        transactions[id]?.blockedKeys = blockedKeys
-        replica.watchBlockedKeys(also: blockedKeys)
-    }
-
-    /// Wakes the client that has been blocked longest on a key that was just written. The client's
-    /// command runs after one round trip, by when the other replicas should have the write too.
-    mutating func wakeBlockedClient(at key: KeyHash, _ context: inout NodeContext) {
-        let first = transactions.filter { $1.pauseState == .paused && $1.blockedKeys.contains(key) }
-            .keys.min()
-        guard let first else { return }
-        transactions[first]?.pauseState = .woken
-        context.schedule(.transactionRetry(first), after: context.nearestRoundTrip)
-    }
-
-    /// Stops watching the keys on which no client is blocked any more.
-    func updateBlockedKeys(_ replica: inout LocalReplica) {
-        guard !replica.blockedKeys.isEmpty else { return }
-        replica.watchBlockedKeys(
-            transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) })
-    }
-
-    mutating func unblock(
-        _ session: UInt64, withError: Bool, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) -> Bool {
-        let blocked = transactions.first { $1.request.session == session && $1.isBlocked }
-        guard let id = blocked?.key else { return false }
-        let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
-        finishTransaction(id, .atomic(withError ? .error(text) : .null, .zero), &context, &replica)
-        return true
-    }
-
-    private mutating func pause(
+    mutating func pause(
         _ id: UInt64, for duration: Duration, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         releaseIntents(id, &context, &replica)
         transactions[id]?.attempts += 1
-        transactions[id]?.stage = .reading
-        transactions[id]?.failure = nil
-        transactions[id]?.values = [:]
-        transactions[id]?.versions = [:]
-        transactions[id]?.chunks = TransactionChunkState()
+        transactions[id]?.reset()
         transactions[id]?.pauseState = .paused
         context.schedule(.transactionRetry(id), after: duration)
     }
@@ -461,7 +297,11 @@ extension AtomicCommandCoordinator {
     mutating func resumeTransaction(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let run = transactions[id], run.pauseState != .none else { return }
+        guard let run = transactions[id] else { return }
+        if run.stage == .reserving, run.spaceDeadline <= context.now.instant {
+            return retryAfterConflict(id, &context, &replica)
+        }
+        guard run.pauseState != .none else { return }
         transactions[id]?.pauseState = .none
         read(run.transaction.keys, for: id, &context, &replica)
     }
@@ -474,9 +314,10 @@ extension AtomicCommandCoordinator {
         for id in transactions.keys.sorted() {
             guard let run = transactions[id], run.request.session == session else { continue }
             transactions[id]?.deadline = context.now.instant
-            guard run.stage == .reading else { continue }
+            guard run.canBeCancelled else { continue }
             releaseIntents(id, &context, &replica)
             transactions[id] = nil
+            transactionQueue.remove(id)
         }
     }
 }

@@ -1,24 +1,73 @@
-import GrepvineDataTypes
+package import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
 extension Transaction {
-    /// The keys that are known before execution: key arguments and watched keys.
+    /// The distinct keys that are known before execution: key arguments and watched keys.
     var keys: [Key] {
-        let named =
-            switch body {
-            case .commands(let commands): commands.flatMap(Self.keys)
-            case .command(let command): Self.keys(of: command)
-            case .script(_, let keys, _): keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+        var named: [Key] = []
+        var database = database
+        switch body {
+        case .commands(let commands):
+            for command in commands {
+                database = Self.selectedDatabase(command) ?? database
+                named += Self.keys(of: command, in: database)
             }
+        case .command(let command): named = Self.keys(of: command, in: database)
+        case .script(_, let keys, _):
+            named = keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+        }
         // Invalid keys are skipped here and rejected when accessed, because a script may
         // use a `KEYS` entry only as a string.
-        return named.filter { Key.isValid($0.bytes) } + watched.keys
+        var seen: Set<Key> = []
+        return (named + watched.keys.sorted()).filter {
+            Key.isValid($0.bytes) && seen.insert($0).inserted
+        }
     }
 
-    private static func keys(of command: [[UInt8]]) -> [Key] {
-        TransactionContext.keyPositions(of: command).map { Key(command[$0]) }
+    /// The total size of the commands or the script's arguments in bytes.
+    var size: Int {
+        switch body {
+        case .commands(let commands): commands.joined().reduce(0) { $0 + $1.count }
+        case .command(let arguments), .script(_, _, let arguments):
+            arguments.reduce(0) { $0 + $1.count }
+        }
+    }
+
+    /// Whether the transaction replaces its keys whatever they contain, so that their values need
+    /// not be kept in memory.
+    var isBlind: Bool {
+        guard case .command(let command) = body else { return false }
+        return ["mset", "del", "unlink"].contains(Self.name(of: command))
+    }
+
+    private static func name(of command: [[UInt8]]) -> String {
+        String(decoding: command[0], as: UTF8.self).lowercased()
+    }
+
+    private static func keys(of command: [[UInt8]], in database: Int) -> [Key] {
+        if let keys = scriptKeys(of: command) {
+            return keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+        }
+        return TransactionContext.keyPositions(of: command).map { Key(command[$0]) }
+    }
+
+    /// Returns the `KEYS` of a well-formed EVAL or EVAL_RO, and nil for any other command.
+    private static func scriptKeys(of command: [[UInt8]]) -> ArraySlice<[UInt8]>? {
+        guard command.count > 2, ["eval", "eval_ro"].contains(name(of: command)),
+            let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
+        else { return nil }
+        return command[3..<3 + Int(count)]
+    }
+
+    /// Returns the database that a valid SELECT selects, and nil for any other command.
+    package static func selectedDatabase(_ command: [[UInt8]]) -> Int? {
+        guard command.count == 2, name(of: command) == "select",
+            let number = Int(String(decoding: command[1], as: UTF8.self)),
+            (0..<DatabaseKeyPrefix.count).contains(number)
+        else { return nil }
+        return number
     }
 
     /// Executes the transaction and returns its reply. A command that fails leaves no changes and
@@ -32,7 +81,7 @@ extension Transaction {
     ) -> CommandReply {
         withoutActuallyEscaping(guess) { guess in
             let assume: ScriptAssumption = { keys, transactionContext in
-                self.assume(keys, guess(keys), in: &transactionContext)
+                transactionContext.assume(guess(keys), for: keys)
             }
             switch body {
             case .command(let command):
@@ -57,45 +106,19 @@ extension Transaction {
         _ engine: (any ScriptEngine)?,
         _ assume: @escaping ScriptAssumption
     ) -> CommandReply {
-        if command.count > 2, String(decoding: command[0], as: UTF8.self).lowercased() == "eval",
-            let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
-        {
-            // The engine decides whether the script's writes are kept.
-            return engine?.run(
-                command[1], keys: Array(command[3..<3 + Int(count)]),
-                arguments: command[(3 + Int(count))...], in: &transactionContext,
-                assuming: assume)
-                ?? .error(ScriptError.noEngine)
+        if let database = Self.selectedDatabase(command) {
+            transactionContext.database = database
+            return .ok
         }
-        // A single-key command changes nothing when it fails, so it needs no snapshot.
-        let before =
-            TransactionContext.keyPositions(of: command).count == 1 ? nil : transactionContext
-        let reply = transactionContext.perform(command)
-        if let before, case .error = reply, transactionContext.missingInput == nil {
-            transactionContext = before
+        guard let keys = Self.scriptKeys(of: command) else {
+            return transactionContext.perform(command)
         }
-        return reply
-    }
-
-    private func assume(
-        _ keys: [Key], _ guesses: [StoredValue?], in transactionContext: inout TransactionContext
-    ) {
-        var values = transactionContext.values
-        let (messages, rewrittenCommand, context) = (
-            transactionContext.messages, transactionContext.rewrittenCommand,
-            transactionContext.context
-        )
-        let receivers = transactionContext.receivers
-        // Drop the other reference to `values`, so that it is mutated in place instead of being
-        // copied.
-        transactionContext = TransactionContext([:], context)
-        for (key, guess) in zip(keys, guesses) { values[key] = .some(guess) }
-        transactionContext = TransactionContext(
-            values, keysByPattern: keysByPattern, database: database, isReadOnly: isReadOnly,
-            context)
-        (transactionContext.messages, transactionContext.rewrittenCommand) = (
-            messages, rewrittenCommand
-        )
-        transactionContext.receivers = receivers
+        guard transactionContext.missingInput == nil else { return .null }
+        transactionContext.isReadOnly = Self.name(of: command) == "eval_ro"
+        // The engine decides whether the script's writes are kept.
+        return engine?.run(
+            command[1], keys: Array(keys), arguments: command[keys.endIndex...],
+            in: &transactionContext, assuming: assume)
+            ?? .error(ScriptError.noEngine)
     }
 }

@@ -180,7 +180,9 @@ extension RedisConnection {
         guard collector.needsNextPage(after: page) else {
             keyCollectors[number] = nil
             if var transaction = transactions[number] {
-                transaction.keysByPattern[collector.filter.pattern ?? []] = collector.keys
+                let prefix = DatabaseKeyPrefix.prefix(collector.filter.database ?? 0)
+                transaction.keysByPattern[prefix + (collector.filter.pattern ?? [])] =
+                    collector.keys
                 transactions[number] = transaction
                 node.run(transaction, RequestID(session: id, number: number))
                 return true
@@ -203,13 +205,15 @@ extension RedisConnection {
     }
 
     /// Scans for the keys that match `pattern` on behalf of a transaction, which is rerun when the
-    /// scan completes.
+    /// scan completes. The pattern begins with the prefix of its database.
     package func scanKeys(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
         let isAllDatabases = pattern == Array(TransactionContext.otherDatabasesPattern.utf8)
+        let database = DatabaseKeyPrefix.number(of: pattern)
+        let unprefixed = DatabaseKeyPrefix.name(of: pattern, in: database)
         keyCollectors[number] = KeyCollector(
             KeyFilter(
-                pattern: pattern, database: isAllDatabases ? nil : state.database, isForScript: true
-            ))
+                pattern: unprefixed ?? pattern,
+                database: isAllDatabases || unprefixed == nil ? nil : database, isForScript: true))
         node.keyspaceQueries.scan(
             from: 0, limit: KeyScan.keysPerPage, RequestID(session: id, number: number),
             &node.context, node.replica)

@@ -26,13 +26,13 @@ extension RecordStore {
     func reserveAdmits(_ size: Int, freeing old: Int, _ admission: WriteAdmission) -> Bool {
         guard admission != .ordinary, let limit = configuration.memoryLimit else { return false }
         let reserve = max(min(2 * capacity, 256 << 20), limit / 4)
-        return usedBytes + size - old <= capacity + (admission == .removal ? reserve : reserve / 4)
+        return usedBytes + size - old <= capacity + (admission == .repair ? reserve / 4 : reserve)
     }
 
     /// Returns whether a write may use the log's reserved space. Repairs stop early enough to leave
     /// compaction the space that it needs.
     func mayUseLogReserve(_ admission: WriteAdmission) -> Bool {
-        admission == .removal || admission == .repair && segmentLog?.isReserveLow == false
+        admission == .repair ? segmentLog?.isReserveLow == false : admission != .ordinary
     }
 
     /// Whether writes that add data are being rejected, or soon will be, for lack of memory or disk

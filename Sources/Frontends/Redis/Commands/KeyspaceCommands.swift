@@ -119,10 +119,10 @@ enum KeyspaceCommands {
         else { return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) } }
         var requestKind = PendingCommand.RequestKind.flush
         if onlyDatabase {
-            let argv =
-                [TransactionContext.internalFlushCommand]
-                + (client.state.database > 0 ? [String(client.state.database)] : [])
-            requestKind = .transaction(Transaction(.command(argv.map { Array($0.utf8) })))
+            let command = [Array(TransactionContext.internalFlushCommand.utf8)]
+            var transaction = Transaction(.command(command))
+            transaction.database = client.state.database
+            requestKind = .transaction(transaction)
         }
         client.submit(
             PendingCommand(requestKind, .commandReply, requestCount: 1, isBarrier: true), arguments,

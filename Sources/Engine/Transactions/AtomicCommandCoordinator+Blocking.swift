@@ -1,0 +1,60 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Blocking commands such as BLPOP, which are transactions that run again until they find data.
+extension AtomicCommandCoordinator {
+    /// Pauses a blocking command that found no data. It polls again within 100 ms, or earlier if
+    /// one of its keys is written.
+    mutating func block(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let run = transactions[id], context.now.instant < run.deadline else {
+            return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
+        }
+        transactions[id]?.isProbing = true
+        transactionQueue.remove(id)
+        let remaining =
+            run.deadline == .distantFuture ? .seconds(1) : run.deadline - context.now.instant
+        pause(
+            id, for: min(remaining, .milliseconds(min(100, 10 + Int64(run.attempts)))), &context,
+            &replica)
+        guard run.blockedKeys.isEmpty else { return }
+        let blockedKeys = Set(
+            run.transaction.keys.map { key in
+                key.bytes.withUnsafeBytes {
+                    replica.store.hash(of: $0, partition: Partition(of: key))
+                }
+            })
+        transactions[id]?.blockedKeys = blockedKeys
+        replica.watchBlockedKeys(also: blockedKeys)
+    }
+
+    /// Wakes the client that has been blocked longest on a key that was just written. The client's
+    /// command runs after one round trip, by when the other replicas should have the write too.
+    mutating func wakeBlockedClient(at key: KeyHash, _ context: inout NodeContext) {
+        let first = transactions.filter { $1.pauseState == .paused && $1.blockedKeys.contains(key) }
+            .keys.min()
+        guard let first else { return }
+        transactions[first]?.pauseState = .woken
+        context.schedule(.transactionRetry(first), after: context.nearestRoundTrip)
+    }
+
+    /// Stops watching the keys on which no client is blocked any more.
+    func updateBlockedKeys(_ replica: inout LocalReplica) {
+        guard !replica.blockedKeys.isEmpty else { return }
+        replica.watchBlockedKeys(
+            transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) })
+    }
+
+    mutating func unblock(
+        _ session: UInt64, withError: Bool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        let blocked = transactions.first { $1.request.session == session && $1.isBlocked }
+        guard let id = blocked?.key else { return false }
+        let text = "UNBLOCKED client unblocked via CLIENT UNBLOCK"
+        finishTransaction(id, .atomic(withError ? .error(text) : .null, .zero), &context, &replica)
+        return true
+    }
+}

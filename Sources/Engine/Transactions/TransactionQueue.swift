@@ -1,0 +1,87 @@
+import GrepvineDistCore
+
+/// The order in which the transactions of one node start (design decision 0064). Transactions that
+/// declare a common key run one after another in order of arrival, so that they never conflict.
+/// The total size of the running transactions is bounded too.
+struct TransactionQueue {
+    private struct Entry {
+        let keys: [Key]
+        let weight: Int
+        /// Number of keys on which an earlier transaction is queued or running.
+        var blockedKeys = 0
+        var isRunning = false
+    }
+
+    /// Bound on the weight of the running transactions. A heavier transaction runs alone.
+    private static let maxRunningWeight = 16_384
+    /// Transactions up to this weight do not wait for the running ones to get lighter.
+    private static let maxLightWeight = 16
+
+    private var entries: [UInt64: Entry] = [:]
+    private var byKey: [Key: [UInt64]] = [:]
+    /// The transactions that are first in the queues of all their keys, and have not started.
+    private var light: ArraySlice<UInt64> = []
+    private var heavy: ArraySlice<UInt64> = []
+    private var runningWeight = 0
+
+    var hasReady: Bool { !light.isEmpty || canStartHeavy }
+
+    private var canStartHeavy: Bool {
+        guard let first = heavy.first, let entry = entries[first] else { return false }
+        return runningWeight == 0 || runningWeight + entry.weight <= Self.maxRunningWeight
+    }
+
+    /// Adds a transaction with distinct `keys`. See `RunningTransaction.weight`.
+    mutating func add(_ id: UInt64, keys: [Key], weight: Int) {
+        var entry = Entry(keys: keys, weight: weight)
+        for key in keys {
+            if byKey[key] != nil { entry.blockedKeys += 1 }
+            byKey[key, default: []].append(id)
+        }
+        entries[id] = entry
+        if entry.blockedKeys == 0 { markReady(id, weight: weight) }
+    }
+
+    private mutating func markReady(_ id: UInt64, weight: Int) {
+        if weight <= Self.maxLightWeight { light.append(id) } else { heavy.append(id) }
+    }
+
+    /// Returns a transaction that may start, which counts as running from now on.
+    mutating func takeReady() -> UInt64? {
+        guard let id = light.popFirst() ?? (canStartHeavy ? heavy.popFirst() : nil),
+            let weight = entries[id]?.weight
+        else { return nil }
+        entries[id]?.isRunning = true
+        if weight > Self.maxLightWeight { runningWeight += weight }
+        return id
+    }
+
+    /// Removes a queued or running transaction. Returns the transactions that waited only for it.
+    @discardableResult
+    mutating func remove(_ id: UInt64) -> [UInt64] {
+        guard let entry = entries.removeValue(forKey: id) else { return [] }
+        if !entry.isRunning {
+            light.removeAll { $0 == id }
+            heavy.removeAll { $0 == id }
+        } else if entry.weight > Self.maxLightWeight {
+            runningWeight -= entry.weight
+        }
+        let unblocked = entry.keys.compactMap { leave($0, id) }
+        for next in unblocked { markReady(next, weight: entries[next]?.weight ?? 0) }
+        if entries.isEmpty { self = TransactionQueue() }
+        return unblocked
+    }
+
+    /// Removes a transaction from one key's queue. Returns its successor if that may now start.
+    private mutating func leave(_ key: Key, _ id: UInt64) -> UInt64? {
+        guard let position = byKey[key]?.firstIndex(of: id) else { return nil }
+        byKey[key]?.remove(at: position)
+        guard let next = byKey[key]?.first else {
+            byKey[key] = nil
+            return nil
+        }
+        guard position == 0 else { return nil }
+        entries[next]?.blockedKeys -= 1
+        return entries[next]?.blockedKeys == 0 ? next : nil
+    }
+}
