@@ -40,6 +40,8 @@ struct MultiState {
     /// Each command as its name followed by its arguments.
     var commands: [[[UInt8]]] = []
     var bytes = 0
+    /// The database of the next command, which a queued SELECT changes.
+    var database: Int
     /// True if a command was rejected while queueing. EXEC then fails with EXECABORT.
     var isAborted = false
 }

@@ -15,7 +15,6 @@ struct PendingCommand {
         case setPair
         case delete
         case expire(Expiration)
-        case explain
         /// Reads the key's current version for WATCH.
         case watch
         /// Runs an atomic command on the key at argument index `key`. A script that turns out to

@@ -23,7 +23,10 @@ extension RedisConnection {
             keyCollectors[number] = nil
         default: break
         }
-        if !transactions.isEmpty, continueTransaction(response, number, node: &node) { return }
+        if !transactions.isEmpty {
+            if continueTransaction(response, number, node: &node) { return }
+            if finishExec(response, number, node: &node, output: &output) { return }
+        }
         guard queue.receive(.response(response), size: size, number) else { return }
         flush(&output, node: &node)
     }

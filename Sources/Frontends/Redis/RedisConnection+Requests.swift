@@ -128,7 +128,6 @@ extension RedisConnection {
                     state.writeLevel), value.count
             )
         case .flush, .transaction, .scan, .publish: return (.flush, 0)
-        case .explain: return (.explain(Key(Array(arguments[1]))), 0)
         case .get, .delete, .expire: break
         }
         let key = Key(Array(arguments[index + 1]))

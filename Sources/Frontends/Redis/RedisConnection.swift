@@ -50,7 +50,7 @@ package final class RedisConnection {
     var singleKeyScript: UInt64?
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
-    @exclusivity(unchecked) var replay = RequeuedCommands()
+    @exclusivity(unchecked) var prefixedCommand = PrefixedCommand()
     /// The partial result of the oldest command, if only some of its keys have completed.
     @exclusivity(unchecked) var multiKeyResult = MultiKeyResult()
     /// True if the node had no capacity for the next request. The caller must call `receive` again
@@ -127,9 +127,8 @@ package final class RedisConnection {
 
     package var isIdle: Bool { queue.isEmpty && pendingCommand == nil && !coldValueWait.isWaiting }
 
-    /// True if a multi-key command or a replayed transaction has started but is not fully
-    /// submitted.
-    package var isMidCommand: Bool { pendingCommand != nil || replay.remaining > 0 }
+    /// True if a command has started but is not fully submitted.
+    package var isMidCommand: Bool { pendingCommand != nil }
 
     /// True while a GREP is running. A client that half-closes its connection may have stopped
     /// waiting for the reply, while the search still occupies other nodes.
@@ -158,22 +157,21 @@ package final class RedisConnection {
                         ? batch[position + 1].hash == parsed.hash : !parsedBatch.isExhausted
                 }
                 execute(parsed, node: &node, output: &output)
-                if replay.remaining > 0, replay.commands == nil { advanceReplay(position) }
                 if pendingCommand != nil {
                     // The command must be at the head of the input, also after empty lines.
                     consumed = parsed.end - parsed.command.length
                     break
                 }
                 consumed = parsed.end
-                if replay.commands != nil || isWaitingForBarrier { break }
+                if prefixedCommand.encoded != nil || isWaitingForBarrier { break }
             }
             let isBatchDone = isClosing || consumed == batch.last?.end ?? 0
             batch.removeAll(keepingCapacity: true)
-            if let commands = replay.commands {
-                replay.commands = nil
+            if let command = prefixedCommand.encoded {
+                prefixedCommand.encoded = nil
                 decoder.reset()
                 input.consume(consumed)
-                input.prepend(commands)
+                input.prepend(command)
                 continue
             }
             guard isBatchDone else {
@@ -191,18 +189,6 @@ package final class RedisConnection {
             }
             if parsedBatch.isExhausted { return }
         }
-    }
-
-    /// Called after a replayed command of a transaction has started. Makes the next command wait
-    /// for its reply, so that other clients see their effects in order. Commands on the same key
-    /// are already ordered and do not wait.
-    private func advanceReplay(_ position: Int) {
-        replay.remaining -= 1
-        guard replay.isInOrder, replay.remaining > 0, !queue.isEmpty, pendingCommand == nil,
-            barrierRequest == nil,
-            position + 1 >= batch.count || batch[position + 1].hash != batch[position].hash
-        else { return }
-        barrierRequest = queue.nextNumber &- 1
     }
 
     /// Returns true if the batch must wait for cold values, in which case it is discarded and
@@ -238,6 +224,7 @@ package final class RedisConnection {
             case .command(let limit):
                 "ERR command exceeds the limit of \(limit) bytes; nothing was executed"
             }
+        state.multiState?.isAborted = true
         reply(&output) { $0.appendError(text) }
     }
 
@@ -279,7 +266,7 @@ package final class RedisConnection {
             // CLIENT REPLY ON and RESET end the suppression, so their own replies are sent.
             if replySuppression.isNone { output.append(replies.bytes) }
             if case .nextCommand(isNew: false) = replySuppression, pendingCommand == nil,
-                replay.commands == nil
+                prefixedCommand.encoded == nil
             {
                 replySuppression = .none
             }
@@ -296,8 +283,9 @@ package final class RedisConnection {
         let command = parsed.command
         let name = decoder[command, 0]
         let known = RESPCommandSpec.named(name)
-        if state.database > 0, let known, known.accepts(arguments: command.count),
-            replay.addPrefix(of: state.database, to: decoder.arguments(of: command), known)
+        let database = state.multiState?.database ?? state.database
+        if database > 0, let known, known.accepts(arguments: command.count),
+            prefixedCommand.addPrefix(of: database, to: decoder.arguments(of: command), known)
         {
             return
         }
@@ -342,7 +330,7 @@ package final class RedisConnection {
     }
 
     /// Sends a command to all clients in MONITOR mode.
-    private func feedMonitors(_ arguments: RESPArguments, to node: inout Node) {
+    func feedMonitors(_ arguments: RESPArguments, to node: inout Node) {
         let (text, clients) = commandStats.monitorLine(arguments, from: self, now: node.now.wall)
         for client in clients { node.context.effects.append(.monitorLine(text, to: client)) }
     }

@@ -67,6 +67,26 @@ struct ReplyEncoder {
         }
     }
 
+    /// Writes the reply to one command of a MULTI block.
+    func append(
+        _ reply: CommandReply, to step: ExecPlan.Step, _ version: RESPVersion,
+        _ output: inout IOBuffer
+    ) {
+        var nullEncoding = AtomicCommand.NullEncoding.bulkString
+        if Self.nullArrayCommands.contains(step.spec.name) {
+            nullEncoding = .array
+        } else if step.arguments.count > 1 {
+            nullEncoding =
+                AtomicCommand([Array(step.spec.name.utf8)] + step.arguments[2...]).nullEncoding
+        }
+        append(
+            DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
+            version, to: &output)
+    }
+
+    private static let nullArrayCommands = Set(
+        TransactionContext.commands.filter(\.usesNullArray).map(\.name))
+
     private func result(of command: AtomicCommand, on entry: Entry?) -> CommandReply {
         var value = entry.map { StoredValue($0) }
         return result(of: command, on: &value)
@@ -224,4 +244,9 @@ extension AtomicCommand {
         default: .bulkString
         }
     }
+}
+
+extension MultiKeyCommand {
+    /// Whether the command replies with a null array, not a null string, when it finds nothing.
+    var usesNullArray: Bool { blocking != .never || keys.movable != .none }
 }

@@ -162,6 +162,14 @@ struct ReplyQueue {
         return (operation, key)
     }
 
+    /// Returns the plan of request `number` if it is an EXEC, and whether its reply is discarded.
+    func pendingExec(_ number: UInt64) -> (plan: ExecPlan, isSuppressed: Bool)? {
+        guard let index = index(of: number), case .exec(let plan) = parts[index].format else {
+            return nil
+        }
+        return (plan, parts[index].isSuppressed)
+    }
+
     /// True if any GREP in the queue is still running.
     var waitsForGrep: Bool {
         parts[head...].contains { part in
@@ -231,6 +239,8 @@ enum ReplyFormat {
     case commandReply
     /// Like `commandReply`, but null is encoded as a null array, as for EXEC and BLPOP.
     case nullableArray
+    /// EXEC: the replies of the plan's commands, or a null array if a watched key has changed.
+    indirect case exec(ExecPlan)
     /// WATCH: replies OK and records the key's version.
     case watch
     case keyCount
@@ -252,5 +262,10 @@ extension ReplyFormat {
 
     var isClientKill: Bool { if case .clientKill = self { true } else { false } }
 
-    var isNullableArray: Bool { if case .nullableArray = self { true } else { false } }
+    var isNullableArray: Bool {
+        switch self {
+        case .nullableArray, .exec: true
+        default: false
+        }
+    }
 }

@@ -31,8 +31,10 @@ enum ClusterCommands {
         RESPCommandSpec(
             "explain", 2, "grepvine", "Returns the slot, partition, owners and route of a key."
         ) {
-            $0.submit(
-                PendingCommand(.explain, .explanation, requestCount: 1), $1, node: &$2, output: $3)
+            client, arguments, node, _ in
+            let request = Request.explain(Key(Array(arguments[1])))
+            node.handle(
+                .request(request, client.reserveReply(.explanation), deadline: nil), at: node.now)
         }
     ]
 

@@ -70,6 +70,29 @@ enum DataCommands {
         client.submit(pendingCommand, arguments, node: &node, output: output)
     }
 
+    /// Maximum size in bytes of a write that `writeAtomically` accepts. It leaves room for the
+    /// record headers under the limit of a transaction.
+    private static let maxAtomicWriteSize = 112 << 20
+
+    /// Runs MSET, DEL or UNLINK as a transaction. Returns false if the caller must write the keys
+    /// separately: there is only one, the connection writes at ONE, or the command is too large.
+    static func writeAtomically(
+        _ client: RedisCommandContext, keyCount: Int, _ arguments: RESPArguments, node: inout Node,
+        output: borrowing IOBuffer
+    ) -> Bool {
+        let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
+        guard keyCount > 1, keyCount <= Transaction.maxKeys, level != .one,
+            arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize
+        else { return false }
+        var transaction = Transaction(.command(arguments.map { Array($0) }))
+        transaction.writeLevel = level
+        client.submit(
+            PendingCommand(
+                .transaction(transaction), .commandReply, requestCount: 1, isBarrier: true),
+            arguments, node: &node, output: output)
+        return true
+    }
+
     /// Runs a multi-key or blocking command as a transaction.
     private static func runMultiKey(
         _ client: RedisCommandContext, _ command: MultiKeyCommand, _ arguments: RESPArguments,
@@ -82,11 +105,9 @@ enum DataCommands {
         } catch {
             return client.reply(&output) { $0.appendError(error.text) }
         }
-        // These commands reply with a null array instead of a null string when they find nothing.
-        let usesNullArray = command.blocking != .never || command.keys.movable != .none
         client.submit(
             PendingCommand(
-                .transaction(transaction), usesNullArray ? .nullableArray : .commandReply,
+                .transaction(transaction), command.usesNullArray ? .nullableArray : .commandReply,
                 requestCount: 1,
                 isBarrier: true),
             arguments, node: &node, output: output)

@@ -45,9 +45,14 @@ enum GenericCommands {
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
+        let count = arguments.count - 1
+        if DataCommands.writeAtomically(
+            client, keyCount: count, arguments, node: &node, output: output)
+        {
+            return
+        }
         client.submit(
-            PendingCommand(.delete, .existingCount, requestCount: arguments.count - 1), arguments,
-            node: &node,
+            PendingCommand(.delete, .existingCount, requestCount: count), arguments, node: &node,
             output: output)
     }
 

@@ -51,10 +51,11 @@ struct RedisCommandContext {
         return request
     }
 
-    /// Runs the encoded commands of a transaction before the rest of the input. See
-    /// `RequeuedCommands`.
-    func replay(_ commands: [UInt8], count: Int, isInOrder: Bool, prefixed: Int?) {
-        connection.replay.begin(commands, count: count, isInOrder: isInOrder, prefixed: prefixed)
+    /// Writes the reply to EXEC, given the replies of its transaction.
+    func finishExec(
+        _ plan: ExecPlan, replies: [CommandReply], node: inout Node, output: inout IOBuffer
+    ) {
+        connection.finishExec(plan, replies: replies, node: &node, output: &output)
     }
 
     /// Closes the connection once the pending replies are sent.

@@ -43,28 +43,14 @@ enum ScriptingCommands {
         guard node.configuration.scriptEngine != nil else {
             return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
         }
-        guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0 else {
-            return client.reply(&output) {
-                $0.appendError("ERR value is not an integer or out of range")
-            }
+        guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0,
+            keys <= arguments.count - 3,
+            let text = byHash ? node.scripts[String(argument: arguments[1])] : Array(arguments[1])
+        else {
+            let message = error(forCall: arguments.map { Array($0) })
+            return client.reply(&output) { $0.appendError(message) }
         }
-        guard keys <= arguments.count - 3 else {
-            return client.reply(&output) {
-                $0.appendError("ERR Number of keys can't be greater than number of args")
-            }
-        }
-        let text: [UInt8]
-        if byHash {
-            guard let known = node.scripts[String(argument: arguments[1])] else {
-                return client.reply(&output) {
-                    $0.appendError("NOSCRIPT No matching script. Please use EVAL.")
-                }
-            }
-            text = known
-        } else {
-            text = Array(arguments[1])
-            node.scripts.add(text)
-        }
+        if !byHash { node.scripts.add(text) }
         let keysAndArguments = arguments.dropFirst(3).map { Array($0) }
         var transaction = Transaction(
             .script(
@@ -89,8 +75,19 @@ enum ScriptingCommands {
             output: output)
     }
 
+    /// Returns the error for a call of a script whose number of keys is invalid or, failing that,
+    /// whose digest is unknown.
+    static func error(forCall command: [[UInt8]]) -> String {
+        guard let keys = Int64(decimal: command[2]), keys >= 0 else {
+            return "ERR value is not an integer or out of range"
+        }
+        return keys > command.count - 3
+            ? "ERR Number of keys can't be greater than number of args"
+            : "NOSCRIPT No matching script. Please use EVAL."
+    }
+
     /// Returns true if the script's shebang line has the `no-writes` flag.
-    private static func forbidsWrites(_ text: [UInt8]) -> Bool {
+    static func forbidsWrites(_ text: [UInt8]) -> Bool {
         guard text.starts(with: "#!".utf8) else { return false }
         let line = text.prefix { $0 != UInt8(ascii: "\n") }
         return String(decoding: line, as: UTF8.self).split { " =,".contains($0) }

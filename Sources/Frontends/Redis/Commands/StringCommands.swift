@@ -13,9 +13,7 @@ enum StringCommands {
             DataCommands.read($0, .values, $1, node: &$2, output: $3)
         },
         RESPCommandSpec(
-            "mset", -3, "string",
-            "Sets the string values of several keys. Each key is written separately,"
-                + " not atomically.", write: true,
+            "mset", -3, "string", "Sets the string values of several keys atomically.", write: true,
             keys: KeySpec((1, -1, 2))
         ) { setPairs($0, $1, node: &$2, output: &$3) },
     ]
@@ -83,8 +81,14 @@ enum StringCommands {
         if let message = validationError(ofPairs: arguments, node) {
             return client.reply(&output) { $0.appendError(message) }
         }
+        let count = arguments.count / 2
+        if DataCommands.writeAtomically(
+            client, keyCount: count, arguments, node: &node, output: output)
+        {
+            return
+        }
         client.submit(
-            PendingCommand(.setPair, .ok, requestCount: arguments.count / 2), arguments,
+            PendingCommand(.setPair, .ok, requestCount: count), arguments,
             node: &node, output: output)
     }
 

@@ -13,7 +13,7 @@ enum TransactionCommands {
         ) { client, _, _, output in multi(client, output: &output) },
         RESPCommandSpec(
             "exec", 1, "transactions",
-            "Runs the queued commands, atomically if their keys share a slot or WATCH was used.",
+            "Runs the queued commands as one atomic transaction.",
             traits: .notQueued
         ) { exec($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
@@ -62,6 +62,9 @@ enum TransactionCommands {
         }
         client.state.multiState?.commands.append(argv)
         client.state.multiState?.bytes += size
+        if let database = Transaction.selectedDatabase(argv) {
+            client.state.multiState?.database = database
+        }
         client.reply(&output) { $0.appendSimpleString("QUEUED") }
     }
 
@@ -76,7 +79,7 @@ enum TransactionCommands {
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR MULTI calls can not be nested", &output)
         }
-        client.state.multiState = MultiState()
+        client.state.multiState = MultiState(database: client.state.database)
         client.reply(&output) { $0.appendOK() }
     }
 
@@ -116,8 +119,8 @@ enum TransactionCommands {
             node: &node, output: output)
     }
 
-    /// Runs the queued commands. They are atomic if they use one key or one slot, or if the client
-    /// used WATCH. Otherwise they run one by one, and other clients can see intermediate states.
+    /// Runs the queued commands. Commands on a single key run as one atomic command, which is
+    /// cheaper than a transaction.
     private static func execute(
         _ client: RedisCommandContext, _ multiState: MultiState, _ watched: WatchState?,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
@@ -145,96 +148,23 @@ enum TransactionCommands {
             return node.handle(
                 .request(.atomic(key, atomicCommand), id, deadline: nil), at: node.now)
         }
-        if watched != nil || hasOneSlot(multiState) {
-            let commands = multiState.commands.map { resolvingScriptHash($0, node.scripts) }
-            var transaction = Transaction(.commands(commands))
-            transaction.database = client.state.database
-            for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
-                // Abort if the key was watched twice and changed in between.
-                guard transaction.watched[key] ?? version == version else {
-                    return client.reply(&output) { $0.appendNullArray(client.state.version) }
-                }
-                transaction.watched[key] = version
+        let plan = ExecPlan(multiState.commands, node: &node)
+        guard !plan.dataCommands.isEmpty || watched != nil else {
+            return client.finishExec(plan, replies: [], node: &node, output: &output)
+        }
+        var transaction = Transaction(.commands(plan.dataCommands))
+        transaction.database = client.state.database
+        for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
+            // Abort if the key was watched twice and changed in between.
+            guard transaction.watched[key] ?? version == version else {
+                return client.reply(&output) { $0.appendNullArray(client.state.version) }
             }
-            return client.submit(
-                PendingCommand(
-                    .transaction(transaction), .nullableArray, requestCount: 1, isBarrier: true),
-                arguments,
-                node: &node, output: output)
+            transaction.watched[key] = version
         }
-        client.reply(&output) { $0.appendArrayHeader(multiState.commands.count) }
-        var commands = IOBuffer(capacity: multiState.bytes)
-        for command in multiState.commands { commands.appendCommand(nonBlocking(command)) }
-        let count = multiState.commands.count
-        client.replay(
-            commands.bytes, count: count, isInOrder: count <= maxSequentialCommands,
-            prefixed: client.state.database > 0 ? countCommandsWithKeys(multiState) : nil)
-    }
-
-    /// Maximum number of commands that a non-atomic transaction runs one at a time. A longer one is
-    /// treated as a bulk load and pipelined, because waiting for each reply would be slow.
-    private static let maxSequentialCommands = 32
-
-    /// Rewrites EVALSHA as EVAL if the script is cached. Returns other commands unchanged.
-    private static func resolvingScriptHash(_ command: [[UInt8]], _ scripts: ScriptCache)
-        -> [[UInt8]]
-    {
-        guard command.count > 2,
-            String(decoding: command[0], as: UTF8.self).lowercased() == "evalsha",
-            let text = scripts[String(decoding: command[1], as: UTF8.self)]
-        else { return command }
-        return [Array("eval".utf8), text] + command[2...]
-    }
-
-    /// Gives a blocking command a timeout of 1 ms, because commands must not block inside a
-    /// transaction.
-    private static func nonBlocking(_ command: [[UInt8]]) -> [[UInt8]] {
-        let name = String(decoding: command[0], as: UTF8.self).lowercased()
-        guard let known = TransactionContext.commands.first(where: { $0.name == name }) else {
-            return command
-        }
-        var command = command
-        switch known.blocking {
-        case .never: break
-        case .firstArgument: command[1] = Array("0.001".utf8)
-        case .lastArgument: command[command.count - 1] = Array("0.001".utf8)
-        case .blockOption(let start):
-            let position = command.indices.dropFirst(start).first {
-                ["BLOCK", "STREAMS"].contains(
-                    String(decoding: command[$0], as: UTF8.self).uppercased())
-            }
-            if let position, command[position].count == 5, position + 1 < command.count {
-                command[position + 1] = Array("1".utf8)
-            }
-        }
-        return command
-    }
-
-    /// Returns the number of queued commands that have keys, and therefore carry the database
-    /// prefix.
-    private static func countCommandsWithKeys(_ multiState: MultiState) -> Int {
-        multiState.commands.count { command in
-            let spec = command[0].withUnsafeBytes { RESPCommandSpec.named($0) }
-            return spec.map { !$0.prefixedPositions(in: command).isEmpty } ?? false
-        }
-    }
-
-    /// Returns true if all keys hash to one slot, as Redis Cluster requires, and every command can
-    /// run in an atomic transaction.
-    private static func hasOneSlot(_ multiState: MultiState) -> Bool {
-        var slot: Slot?
-        for command in multiState.commands {
-            let name = String(decoding: command[0], as: UTF8.self).lowercased()
-            guard TransactionContext.supports(name),
-                let spec = command[0].withUnsafeBytes({ RESPCommandSpec.named($0) })
-            else { return false }
-            for position in spec.keys.all(in: command.count, { command[$0] }) {
-                let other = command[position].withUnsafeBytes { Slot(of: $0.bytes) }
-                guard slot == nil || slot == other else { return false }
-                slot = other
-            }
-        }
-        return slot != nil
+        client.submit(
+            PendingCommand(
+                .transaction(transaction), .exec(plan), requestCount: 1, isBarrier: true),
+            arguments, node: &node, output: output)
     }
 
     /// Returns the key and the atomic commands if all queued commands operate on the same single

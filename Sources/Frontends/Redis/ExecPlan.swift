@@ -1,0 +1,144 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// The commands of a MULTI block, divided into those that run in its transaction and those that the
+/// connection runs once the transaction has committed (design decision 0064).
+struct ExecPlan {
+    /// One queued command.
+    struct Step {
+        let spec: RESPCommandSpec
+        let arguments: [[UInt8]]
+        /// The position of the command in `dataCommands`, if it is there.
+        var position: Int?
+        /// Whether the command's own handler supplies the reply, as for INFO or SELECT.
+        var usesHandler = false
+    }
+
+    private(set) var steps: [Step] = []
+    /// The commands of the transaction.
+    private(set) var dataCommands: [[[UInt8]]] = []
+
+    init(_ commands: [[[UInt8]]], node: inout Node) {
+        for command in commands {
+            guard let spec = command[0].withUnsafeBytes({ RESPCommandSpec.named($0) }) else {
+                preconditionFailure("an unknown command was queued: \(command[0])")
+            }
+            var step = Step(spec: spec, arguments: command, usesHandler: true)
+            if let dataCommand = Self.dataCommand(for: command, spec.name, &node) {
+                step.position = dataCommands.count
+                step.usesHandler = spec.name == "select"
+                dataCommands.append(dataCommand)
+            }
+            steps.append(step)
+        }
+    }
+
+    /// Returns the form in which a command runs in the transaction, or nil if it accesses no data.
+    /// A script call that is invalid also gives nil, and gets its error from the command's handler.
+    private static func dataCommand(for command: [[UInt8]], _ name: String, _ node: inout Node)
+        -> [[UInt8]]?
+    {
+        switch name {
+        case "select": return Transaction.selectedDatabase(command) == nil ? nil : command
+        case "spublish":
+            return [Array("publish".utf8), Subscriptions.shardPrefix + command[1], command[2]]
+        case "eval", "eval_ro", "evalsha", "evalsha_ro": return script(command, name, &node)
+        case "script":
+            // A later EVALSHA of the same block needs the script before the transaction runs.
+            if command.count == 3,
+                String(decoding: command[1], as: UTF8.self).uppercased() == "LOAD",
+                let engine = node.configuration.scriptEngine?.interpreter,
+                engine.compileError(in: command[2]) == nil
+            {
+                node.scripts.add(command[2])
+            }
+            return nil
+        default: return TransactionContext.supports(name) ? command : nil
+        }
+    }
+
+    /// Rewrites any call of a script as EVAL or EVAL_RO.
+    private static func script(_ command: [[UInt8]], _ name: String, _ node: inout Node)
+        -> [[UInt8]]?
+    {
+        guard let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
+        else { return nil }
+        let byHash = name.hasPrefix("evalsha")
+        let digest = byHash ? String(decoding: command[1], as: UTF8.self) : ""
+        guard let text = byHash ? node.scripts[digest] : command[1] else { return nil }
+        if !byHash { node.scripts.add(text) }
+        let isReadOnly = name.hasSuffix("_ro") || ScriptingCommands.forbidsWrites(text)
+        return [Array((isReadOnly ? "eval_ro" : "eval").utf8), text] + command[2...]
+    }
+}
+
+/// Writes the reply to EXEC.
+extension RedisConnection {
+    /// Completes request `number` if it is an EXEC that has committed. Returns false otherwise.
+    func finishExec(
+        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    )
+        -> Bool
+    {
+        guard case .atomic(.array(let replies), _) = response,
+            let (plan, isSuppressed) = queue.pendingExec(number)
+        else { return false }
+        // The array goes to the end of the queue, behind any messages that have arrived meanwhile.
+        _ = queue.receive(.bytes([]), number)
+        flush(&output, node: &node)
+        if isSuppressed {
+            var discarded = IOBuffer()
+            queue.isSuppressed = true
+            finishExec(plan, replies: replies, node: &node, output: &discarded)
+            queue.isSuppressed = false
+        } else {
+            finishExec(plan, replies: replies, node: &node, output: &output)
+        }
+        if !queue.isEmpty { barrierRequest = number }
+        flush(&output, node: &node)
+        return true
+    }
+
+    /// Writes the transaction's replies, and runs the other commands at their positions. All
+    /// elements are written or queued in this call, so no message can come between them.
+    func finishExec(
+        _ plan: ExecPlan, replies: [CommandReply], node: inout Node, output: inout IOBuffer
+    ) {
+        reply(&output) { $0.appendArrayHeader(plan.steps.count) }
+        for step in plan.steps {
+            recordCall(step.spec.number)
+            if commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) {
+                Self.withArguments(step.arguments) { feedMonitors($0, to: &node) }
+            }
+            if let position = step.position, !step.usesHandler {
+                let (encoder, version) = (encoder, state.version)
+                reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
+            } else if step.spec.name.hasPrefix("eval") {
+                reply(&output) { $0.appendError(ScriptingCommands.error(forCall: step.arguments)) }
+            } else {
+                Self.withArguments(step.arguments) {
+                    step.spec.handler(RedisCommandContext(self), $0, &node, &output)
+                }
+            }
+        }
+        if state.isTracking, plan.steps.contains(where: \.spec.isWrite) {
+            deliver(.invalidation, output: &output)
+        }
+    }
+
+    /// Calls `body` with a queued command in the form that handlers take.
+    private static func withArguments(_ command: [[UInt8]], _ body: (RESPArguments) -> Void) {
+        var buffer = IOBuffer()
+        buffer.appendCommand(command)
+        var decoder = RESPCommandDecoder(limits: RESPLimits(maxBulkLength: buffer.count))
+        guard case .command(let parsed) = decoder.next(buffer.readable, keepingEarlier: false)
+        else {
+            preconditionFailure("a queued command of \(buffer.count) bytes cannot be parsed")
+        }
+        body(decoder.arguments(of: parsed))
+        buffer.removeAll()
+        decoder.reset()
+    }
+}
