@@ -176,7 +176,7 @@ package struct Node: ~Copyable {
     private mutating func startReady() {
         // Finishing one request can unblock others, which may also finish immediately.
         repeat {
-            if !replica.promises.freed.isEmpty { resumeWaitingPrepares() }
+            if !replica.promises.freed.isEmpty { resumeDeferredReads() }
             if atomicCommands.transactionQueue.hasReady { startQueuedTransactions() }
             while let key = atomicCommands.ready.popLast() {
                 atomicCommands.startRound(on: key, &context, &replica)
@@ -314,7 +314,7 @@ package struct Node: ~Copyable {
             reads.releaseSpareCapacity()
             context.replies.order.releaseSpareCapacity()
             context.replies.budget.forgetSizes()
-            expireWaitingPrepares()
+            expireDeferredReads()
             atomicCommands.resolveOverduePromises(&context, &replica)
             atomicCommands.scanForOrphanChunks(&context, &replica)
             replica.replyCache.expire(now: context.now.instant)

@@ -320,7 +320,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("other clients see the commands of a short transaction take effect in order")
+        @Test("a client that has seen one write of a transaction sees the others")
         func transactionOrder() async throws {
             try await ProcessCluster.run { cluster in
                 let (writer, reader) = (try cluster.redis(0), try cluster.redis(1))

@@ -182,7 +182,8 @@ package struct PaxosPromises: Sendable {
 
     /// Ends all promises up to the limit of a FLUSHALL. The flush rejects those writes anyway.
     package mutating func endAll(upTo limit: HybridTimestamp) {
-        for (hash, promise) in table where promise.ballot.clock <= limit { remove(hash) }
+        let ended = table.filter { $0.value.ballot.clock <= limit }
+        for (hash, _) in ended.sorted(by: { $0.value.key < $1.value.key }) { remove(hash) }
     }
 
     private mutating func remove(_ hash: KeyHash) {

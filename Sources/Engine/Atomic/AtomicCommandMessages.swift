@@ -66,10 +66,7 @@ extension PaxosPrepareMessage: PeerMessage {
         _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
         guard let (promise, key) = decode(body) else { return false }
-        let (request, sender) = (envelope.request, envelope.sender)
-        if !node.replica.deferPrepare(promise, on: key, request, from: sender, node.context) {
-            node.replica.answer(promise, on: key, request, to: sender, &node.context)
-        }
+        node.receiveRead(of: key, prepare: promise, wantsValue: promise.wantsValue, envelope)
         return true
     }
 }

@@ -251,7 +251,7 @@ extension ReadPath {
             let key = key(of: index)
             let record = replica.load(key, read.hash, &context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            guard let reply, reply.version == read.version else {
+            guard let reply, reply.version == read.version, !replica.hasIntent(read.hash) else {
                 return fallBack(index, &context, &replica)
             }
             found = reply.state == .value ? record : nil

@@ -105,7 +105,7 @@ struct ReadPath: ~Copyable {
 
     /// Serves a read's request to this node's own replica.
     ///
-    /// - Parameter mayWait: Whether a prepare may wait for the key's current promise to end.
+    /// - Parameter mayWait: Whether the read may wait for the key's current promise to end.
     mutating func readLocalReplica(
         wantsValue: Bool, for id: UInt64, mayWait: Bool, _ context: inout NodeContext,
         _ replica: inout LocalReplica
@@ -118,10 +118,11 @@ struct ReadPath: ~Copyable {
                 .notOwner(epoch: context.topology?.epoch ?? 0), of: id, from: context.id, &context,
                 &replica)
         }
-        if mayWait, var promise = generalPath[id]?.promise {
-            promise.wantsValue = wantsValue
+        if mayWait {
+            let prepare = generalPath[id]?.promise
             let isDeferred = key.bytes.withUnsafeBytes {
-                replica.deferPrepare(promise, on: $0, id, from: context.id, context)
+                replica.deferRead(
+                    of: $0, prepare: prepare, wantsValue: wantsValue, id, from: context.id, context)
             }
             if isDeferred { return }
         }

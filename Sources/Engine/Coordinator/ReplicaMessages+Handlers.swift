@@ -36,8 +36,7 @@ extension ReadMessage: PeerMessage {
         _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
     ) -> Bool {
         guard let (wantsValue, key) = decode(body) else { return false }
-        let reply = node.replica.replicaRead(key, wantsValue: wantsValue, &node.context)
-        _ = node.context.send(.readReply, envelope.request, reply.body, to: envelope.sender)
+        node.receiveRead(of: key, prepare: nil, wantsValue: wantsValue, envelope)
         return true
     }
 }

@@ -53,11 +53,13 @@ extension LocalReplica {
         }
         for index in batch.indices {
             let (id, hash, key) = batch.item(index, in: store)
-            let state = appendBatchedReply(
-                id, key, hash, wantsValue: wantingValues, timestamp: context.clock.latest,
-                to: outbox,
-                &context)
-            guard state == nil else { continue }
+            // An individual reply moves the read to the general path, where it can wait.
+            if !hasIntent(hash) {
+                let state = appendBatchedReply(
+                    id, key, hash, wantsValue: wantingValues, timestamp: context.clock.latest,
+                    to: outbox, &context)
+                guard state == nil else { continue }
+            }
             let reply =
                 context.isOwner(of: hash.partition) ? readReply(key, hash.partition, context) : nil
             _ = context.send(ReadReplyMessage(reply), id, to: peer)

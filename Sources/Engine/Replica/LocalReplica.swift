@@ -21,7 +21,7 @@ package struct LocalReplica: ~Copyable {
     // The following properties may be changed from other files: they do not depend on the records,
     // and keep their own invariants in private fields.
     var flushFences = FlushFences()
-    var waitingPrepares = WaitingPrepares()
+    var deferredReads = DeferredReads()
     var partitions = PartitionStates()
     /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
     /// the proposer fails (rule C6).
@@ -273,7 +273,7 @@ extension LocalReplica {
     mutating func releasePromise(_ ballot: Version, on key: Key, _ partition: Partition) {
         let hash = key.bytes.withUnsafeBytes { store.hash(of: $0, partition: partition) }
         promises.release(ballot, of: hash)
-        waitingPrepares.remove(ballot, of: hash)
+        deferredReads.removePrepare(ballot, of: hash)
     }
 
     mutating func takeFreedKey() -> KeyHash? { promises.freed.popLast() }

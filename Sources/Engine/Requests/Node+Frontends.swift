@@ -35,7 +35,7 @@ extension Node {
         atomicCommands.run(transaction, request, &context, &replica)
         dispatchEvents()
         startQueuedTransactions()
-        resumeWaitingPrepares()
+        resumeDeferredReads()
     }
 
     /// Starts the transactions that no longer wait for others on this node.
