@@ -1,6 +1,10 @@
 import GrepvineDistCore
+import GrepvineStorage
 
 extension LocalReplica {
+    /// Whether the records are also written to a data directory.
+    package var isPersistent: Bool { store.segmentLog != nil }
+
     /// Whether the replica has every write that it acknowledged. Each checkpoint records this flag.
     func isComplete(_ context: borrowing NodeContext) -> Bool {
         context.topology != nil && recoveringCount == 0

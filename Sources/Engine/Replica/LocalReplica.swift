@@ -15,11 +15,11 @@ package struct LocalReplica: ~Copyable {
     private(set) var promises = PaxosPromises()
     private(set) var persistence = PersistenceState()
     private(set) var maintenance = StoreMaintenance()
-    /// Keys that blocked clients of this node wait for, as in BLPOP.
-    private(set) var blockedKeys: Set<KeyHash> = []
 
     // The following properties may be changed from other files: they do not depend on the records,
     // and keep their own invariants in private fields.
+    /// The keys that blocked clients wait for. A write to one raises `awaitedKeyWritten`.
+    var blockedKeys: Set<KeyHash> = []
     var flushFences = FlushFences()
     var deferredReads = DeferredReads()
     var partitions = PartitionStates()
@@ -171,8 +171,7 @@ extension LocalReplica {
             expiry: expiry, contentType: .bytes, value: value)
     }
 
-    /// Stores all records or none, and ends the promises on their keys. The caller checks the purge
-    /// horizons.
+    /// Stores all records or none, and ends their promises. The caller checks the purge horizons.
     mutating func mergeAsSoleOwner(
         batch records: [Record], _ hashes: [KeyHash], _ admission: WriteAdmission
     ) -> MergeOutcome {
@@ -181,12 +180,6 @@ extension LocalReplica {
         for (record, hash) in zip(records, hashes) { promises.end(upTo: record.version, of: hash) }
         return outcome
     }
-
-    /// Sets the keys that blocked clients wait for, as in BLPOP. A write to one of them raises
-    /// `ComponentEvent.awaitedKeyWritten`.
-    mutating func watchBlockedKeys(_ keys: Set<KeyHash>) { blockedKeys = keys }
-
-    mutating func watchBlockedKeys(also keys: Set<KeyHash>) { blockedKeys.formUnion(keys) }
 }
 
 // Purge horizons.
@@ -244,15 +237,13 @@ extension LocalReplica {
         horizons.markStable(partition, upTo: limit) ? store.purge(partition, behind: limit) : nil
     }
 
-    /// Sets a partition's tombstone purge horizon as if it had been read from a checkpoint, without
-    /// touching any record.
+    /// Sets a partition's purge horizon as if it were read from a checkpoint. No record changes.
     mutating func restoreHorizon(_ entry: PurgeHorizonTable.Entry) { horizons.restore(entry) }
 }
 
 // Promises.
 extension LocalReplica {
-    /// Makes a Paxos promise and appends it to the write-ahead log. Returns false if a higher
-    /// ballot was promised or the log is full.
+    /// Makes and logs a Paxos promise. Returns false if a higher one exists or the log is full.
     mutating func recordPromise(
         _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash,
         _ context: borrowing NodeContext
@@ -380,9 +371,6 @@ extension LocalReplica {
 
 // Persistence.
 extension LocalReplica {
-    /// Whether the records are also written to a data directory.
-    package var isPersistent: Bool { store.segmentLog != nil }
-
     /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
     mutating func restore(_ persisted: PersistedLogContents, _ context: inout NodeContext) {
         persistence.restore(persisted, &store, &horizons, &promises, &context)

@@ -27,7 +27,7 @@ extension AtomicCommandCoordinator {
                 }
             })
         transactions[id]?.blockedKeys = blockedKeys
-        replica.watchBlockedKeys(also: blockedKeys)
+        replica.blockedKeys.formUnion(blockedKeys)
     }
 
     /// Wakes the client that has been blocked longest on a key that was just written. The client's
@@ -43,8 +43,7 @@ extension AtomicCommandCoordinator {
     /// Stops watching the keys on which no client is blocked any more.
     func updateBlockedKeys(_ replica: inout LocalReplica) {
         guard !replica.blockedKeys.isEmpty else { return }
-        replica.watchBlockedKeys(
-            transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) })
+        replica.blockedKeys = transactions.values.reduce(into: []) { $0.formUnion($1.blockedKeys) }
     }
 
     mutating func unblock(
