@@ -331,6 +331,17 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 SubscribersMessage(.patterns).encoded(),
             ]
         ) { SubscribersMessage(decoding: $0)?.encoded() },
+        MessageKind(name: "spaceReply", samples: [SpaceReplyMessage(freeBytes: 7).encoded()]) {
+            SpaceReplyMessage(decoding: $0)?.encoded()
+        },
+        MessageKind(
+            name: "transactionProgress",
+            samples: [
+                TransactionProgressMessage(
+                    CommitRecord.ID(partition: Partition(number: 3), index: 1, ballot: version)
+                ).encoded()
+            ]
+        ) { TransactionProgressMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "subscribersReply",
             samples: [SubscribersReplyMessage([[1]: 2, [3, 4]: 5]).encoded()]

@@ -1,0 +1,168 @@
+import GrepvineDistCore
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineFrontends
+@testable import NodeTestSupport
+
+@Suite("Transactions on three nodes")
+struct ClusterTransactionTests {
+    private static func block(_ commands: [[String]]) -> [UInt8] {
+        ([["MULTI"]] + commands + [["EXEC"]]).flatMap(TestRedisClient.command)
+    }
+
+    /// Delivers frames and advances time until the clients are idle. Returns their output.
+    private static func finish(_ clients: [TestRedisClient], in cluster: ThreeNodeCluster)
+        -> [String]
+    {
+        var output = clients.map { _ in "" }
+        for _ in 0..<10_000 where clients.contains(where: { $0.unread > 0 || !$0.session.isIdle }) {
+            _ = cluster.exchange()
+            for (index, client) in clients.enumerated() { output[index] += client.proceed() }
+            cluster.advance(.milliseconds(1))
+        }
+        _ = cluster.exchange()
+        return output
+    }
+
+    private static func call(_ command: [String], in cluster: ThreeNodeCluster) -> String {
+        cluster.client.send(TestRedisClient.command(command))
+            + finish([cluster.client], in: cluster)[0]
+    }
+
+    /// Delivers the first node's frames to the second node only, until `condition` holds. Replies
+    /// arrive one round at a time.
+    private static func step(_ cluster: ThreeNodeCluster, until condition: () -> Bool) throws {
+        cluster.isolated = [2]
+        for round in 0..<100 where !condition() {
+            cluster.delayed = round % 2 == 0 ? (1, 0) : (0, 1)
+            _ = cluster.exchange()
+        }
+        try #require(condition())
+    }
+
+    @Test("blocks from all nodes on the same keys all commit, one after another")
+    func contention() {
+        let cluster = ThreeNodeCluster()
+        let clients = cluster.nodes.map { TestRedisClient($0) }
+        let blocks = Array(repeating: Self.block([["INCR", "a"], ["INCR", "b"]]), count: 20)
+        let first = clients.map { $0.send(blocks.joined()) }
+        let lines = zip(first, Self.finish(clients, in: cluster)).map(+).joined()
+            .split(separator: "\r\n")
+        let counts = lines.filter { $0.hasPrefix(":") }
+        #expect(counts.count == 120)
+        #expect(
+            stride(from: 0, to: counts.count - 1, by: 2).allSatisfy { counts[$0] == counts[$0 + 1] }
+        )
+        #expect(cluster.value(of: "b", at: 1) == "60")
+    }
+
+    @Test("a transaction with more keys than one step writes all of them")
+    func manyKeys() {
+        let cluster = ThreeNodeCluster()
+        let keys = (0..<RunningTransaction.maxStepKeys + 10).map { "k\($0)" }
+        #expect(Self.call(["MSET"] + keys.flatMap { [$0, "v"] }, in: cluster) == "+OK\r\n")
+        #expect(keys.allSatisfy { cluster.value(of: $0, at: 1) == "v" })
+    }
+
+    @Test("the owners complete an MSET whose node fails after it commits", arguments: [1, 3 << 20])
+    func recovery(size: Int) throws {
+        let cluster = ThreeNodeCluster()
+        let value = String(repeating: "v", count: size)
+        _ = cluster.client.call("MSET", "a", value, "b", value, "c", value)
+        try Self.step(cluster) {
+            cluster.nodes[0].node.atomicCommands.transactions.values.contains(where: \.isCommitted)
+        }
+        #expect(cluster.value(of: "a", at: 1) == nil)
+        (cluster.isolated, cluster.delayed) = ([0], nil)
+        for node in cluster.nodes[1...] {
+            node.node.handle(.linkDown(cluster.nodes[0].node.id), at: node.now)
+        }
+        for _ in 0..<50 where cluster.value(of: "c", at: 2) == nil {
+            cluster.advance(.milliseconds(100))
+            _ = cluster.exchange()
+        }
+        #expect(
+            ["a", "b", "c"].map { cluster.value(of: $0, at: 2)?.utf8.count } == [size, size, size])
+    }
+
+    @Test("a read waits for the transaction that has locked its key")
+    func readWaits() throws {
+        let cluster = ThreeNodeCluster()
+        _ = cluster.client.call("MSET", "a", "new", "b", "new")
+        try Self.step(cluster) { !cluster.nodes[1].node.replica.promises.isEmpty }
+        (cluster.isolated, cluster.delayed) = ([], (0, 1))
+        let reader = TestRedisClient(cluster.nodes[1])
+        #expect(reader.call("GET", "b") == "")
+        _ = cluster.exchange()
+        #expect(reader.proceed() == "")
+        cluster.delayed = nil
+        #expect(Self.finish([cluster.client, reader], in: cluster)[1] == "$3\r\nnew\r\n")
+    }
+
+    @Test("on full nodes a transaction that adds data is refused and blocks no key")
+    func fullNodes() {
+        let cluster = ThreeNodeCluster { $0.limits.maxMemory = 4 << 20 }
+        let value = String(repeating: "v", count: 50_000)
+        var (number, reply) = (0, "+OK\r\n")
+        while reply == "+OK\r\n", number < 100 {
+            number += 1
+            reply = Self.call(["MSET", "a\(number)", value, "b\(number)", value], in: cluster)
+        }
+        #expect(reply.hasPrefix("-OOM") && reply.contains("nothing was written"))
+        #expect(Self.call(["EXISTS", "a\(number)", "b\(number)"], in: cluster) == ":0\r\n")
+        #expect(Self.call(["RENAME", "a1", "c1"], in: cluster) == "+OK\r\n")
+        #expect(Self.call(["DEL", "c1", "b1"], in: cluster) == ":2\r\n")
+    }
+
+    @Test("a command that runs during FLUSHALL does not write back what the flush deletes")
+    func flushDuringCommand() {
+        let cluster = ThreeNodeCluster()
+        #expect(Self.call(["HSET", "h", "old", "1"], in: cluster) == ":1\r\n")
+        // The second and third node report their clocks, and the limit does not reach them yet.
+        _ = cluster.client.call("FLUSHALL")
+        cluster.isolated = [2]
+        cluster.delayed = (1, 0)
+        _ = cluster.exchange()
+        cluster.nodes[0].node.handle(.linkDown(cluster.nodes[2].node.id), at: cluster.nodes[0].now)
+        (cluster.isolated, cluster.delayed) = ([], (0, 1))
+        _ = cluster.exchange()
+        cluster.advance(.milliseconds(10))
+        let writer = TestRedisClient(cluster.nodes[1])
+        _ = writer.call("HSET", "h", "new", "1")
+        _ = cluster.exchange()
+        cluster.delayed = nil
+        #expect(Self.finish([cluster.client, writer], in: cluster) == ["+OK\r\n", ":1\r\n"])
+        #expect(cluster.value(of: "h", at: 1)?.contains("old") == false)
+    }
+}
+
+@Suite("The queue of a node's transactions")
+struct TransactionQueueTests {
+    @Test("transactions with a common key start in order, and others start at once")
+    func order() {
+        var queue = TransactionQueue()
+        queue.add(1, keys: ["a"], weight: 1)
+        queue.add(2, keys: ["a", "b"], weight: 2)
+        queue.add(3, keys: ["b"], weight: 1)
+        queue.add(4, keys: ["c"], weight: 1)
+        let started = [queue.takeReady(), queue.takeReady(), queue.takeReady()]
+        #expect(started == [1, 4, nil])
+        let unblocked = [queue.remove(2), queue.remove(1)]
+        #expect(unblocked == [[3], []])
+    }
+
+    @Test("a heavy transaction waits for other heavy ones, and a light one passes it")
+    func weight() {
+        var queue = TransactionQueue()
+        queue.add(1, keys: ["a"], weight: 50_000)
+        queue.add(2, keys: ["b"], weight: 100)
+        var started = [queue.takeReady(), queue.takeReady()]
+        queue.add(3, keys: ["c"], weight: 1)
+        started.append(queue.takeReady())
+        queue.remove(1)
+        started.append(queue.takeReady())
+        #expect(started == [1, nil, 3, 2])
+    }
+}

@@ -1,0 +1,63 @@
+import Testing
+
+@testable import NodeTestSupport
+
+@Suite("Commands inside MULTI")
+struct ExecTests {
+    private let client = TestRedisClient(TestNode())
+
+    /// Runs the commands, separated by semicolons, as one block and returns EXEC's reply.
+    private func exec(_ commands: String) -> String {
+        _ = client.call("MULTI")
+        for command in commands.split(separator: ";") {
+            #expect(
+                client.complete(command.split(separator: " ").map(String.init)) == "+QUEUED\r\n")
+        }
+        return client.complete(["EXEC"]).replacing("\r\n", with: " ")
+    }
+
+    @Test(
+        "every queued command has its reply at its position",
+        arguments: [
+            ("SET a 1;CLIENT SETNAME n;CLIENT GETNAME;INCR b", "*4 +OK +OK $1 n :1 "),
+            ("CLIENT SETNAME n;UNWATCH", "*2 +OK +OK "),
+            ("PUBSUB NUMPAT;INCR a;SPUBLISH c m", "*3 :0 :1 :0 "),
+            ("BLPOP a 0;LPOP b 2;GET c", "*3 *-1 *-1 $-1 "),
+            ("SET a 1;FLUSHALL;SET b 1;KEYS *", "*4 +OK +OK +OK *1 $1 b "),
+            (
+                "SET a 1;SELECT 2;RPUSH b x y;KEYS *;BLPOP b 0",
+                "*5 +OK +OK :2 *1 $1 b *2 $1 b $1 x "
+            ),
+            ("EVALSHA 00 0;INCR a", "*2 -NOSCRIPT No matching script. Please use EVAL. :1 "),
+            ("SELECT 99;INCR a", "*2 -ERR DB index is out of range :1 "),
+        ])
+    func replies(commands: String, expected: String) {
+        #expect(exec(commands) == expected)
+    }
+
+    @Test("SELECT in a block takes effect only if the block runs")
+    func select() {
+        _ = client.complete(["WATCH", "a"])
+        _ = client.call("SET", "a", "0")
+        #expect(exec("SELECT 1;SET a 1") == "*-1 ")
+        #expect(client.call("GET", "a") == "$1\r\n0\r\n")
+        #expect(exec("SELECT 1;SET a 1") == "*2 +OK +OK ")
+        #expect(client.call("GET", "a") == "$1\r\n1\r\n")
+    }
+
+    @Test("FLUSHDB in a block deletes one database, and FLUSHALL all of them")
+    func flush() {
+        _ = exec("SET a 0;SELECT 1;SET a 1;SELECT 2;SET a 2")
+        #expect(exec("FLUSHDB;GET a;SELECT 1;GET a") == "*4 +OK $-1 +OK $1 1 ")
+        #expect(exec("FLUSHALL;GET a;SELECT 0;GET a") == "*4 +OK $-1 +OK $-1 ")
+    }
+
+    @Test("a message that a client publishes to itself follows the reply to EXEC")
+    func messageToSelf() {
+        _ = client.call("HELLO", "3")
+        _ = client.call("SUBSCRIBE", "c")
+        #expect(
+            exec("INCR a;PUBLISH c m;INCR b").replacing(">3 $7 message $1 c $1 m ", with: "|")
+                == "*3 :1 :1 :1 |")
+    }
+}
