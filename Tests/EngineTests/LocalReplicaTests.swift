@@ -14,7 +14,8 @@ struct LocalReplicaTests {
     private var state: PartitionState { test.node.replica.state(of: partition, test.node.context) }
 
     /// Makes the node member 0 of three, with the same owners for every partition.
-    private func adopt(owners: [UInt16]) {
+    private func adopt(owners: [UInt16], on node: TestNode? = nil) {
+        let test = node ?? test
         let members = ([test.node.id] + peers).map { id in
             Member(
                 id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
@@ -59,6 +60,22 @@ struct LocalReplicaTests {
         test.node.replica.partitions.recordMatch(
             partition, with: peers[0], at: test.now.instant, needed: 1)
         #expect(state == .inSync)
+    }
+
+    @Test("a write refused for memory leaves a partition behind only if it has other owners")
+    func refusedWrite() {
+        let test = TestNode { $0.limits.maxMemory = 512 << 10 }
+        let record = Record(
+            key: "k", version: Version(clock: clock(-1), origin: 1),
+            value: [UInt8](repeating: 1, count: 1 << 20)
+        ).encoded()
+        for (owners, expected) in [([0], PartitionState.inSync), ([0, 1, 2], .catchingUp)] {
+            adopt(owners: owners.map(UInt16.init), on: test)
+            let reply = test.node.withReplica { $0.merge(record, expected: nil, &$1) }
+            let state = test.node.replica.state(of: partition, test.node.context)
+            #expect(reply == .overloaded)
+            #expect(state == expected)
+        }
     }
 
     @Test("a partition that lost data counts for no quorum until it is copied from both peers")

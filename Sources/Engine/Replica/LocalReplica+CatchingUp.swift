@@ -60,6 +60,8 @@ extension LocalReplica {
     mutating func markBehind(
         _ partition: Partition, delay: Duration = .zero, _ context: borrowing NodeContext
     ) {
+        // No write is acknowledged without a sole owner, and no comparison could clear its mark.
+        guard context.topology?.ownersPerPartition != 1 else { return }
         partitions.markBehind(in: partition, before: context.now.instant + delay)
     }
 
