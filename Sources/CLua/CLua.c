@@ -172,6 +172,28 @@ static int load_string(lua_State *state) {
     return 2;
 }
 
+// Metamethods of the globals table. As in Redis, a script can neither read an undefined global nor
+// create one.
+static int read_undefined(lua_State *state) {
+    return luaL_error(
+        state, "Script attempted to access nonexistent global variable '%s'",
+        luaL_checkstring(state, 2));
+}
+
+static int write_undefined(lua_State *state) {
+    return luaL_error(
+        state, "Script attempted to create global variable '%s'", luaL_checkstring(state, 2));
+}
+
+static void protect_globals(lua_State *state) {
+    lua_createtable(state, 0, 2);
+    lua_pushcfunction(state, read_undefined);
+    lua_setfield(state, -2, "__index");
+    lua_pushcfunction(state, write_undefined);
+    lua_setfield(state, -2, "__newindex");
+    lua_setmetatable(state, LUA_GLOBALSINDEX);
+}
+
 static void add(lua_State *state, const char *name, lua_CFunction function) {
     lua_pushcclosure(state, function, 1);
     lua_setfield(state, -2, name);
@@ -219,9 +241,11 @@ static int prepare(lua_State *state) {
     add(state, "sha1hex", library);
     lua_pushnil(state);
     add(state, "replicate_commands", confirm);
-    // These functions are no-ops: a script's writes always go to all replicas, and scripts always
-    // see RESP2 replies.
-    static const char *const ignored[] = {"set_repl", "setresp", "breakpoint", "debug", NULL};
+    lua_pushliteral(state, " setresp");
+    add(state, "setresp", library);
+    // These functions are no-ops: a script's writes always go to all replicas, and there is no
+    // debugger.
+    static const char *const ignored[] = {"set_repl", "breakpoint", "debug", NULL};
     for (const char *const *name = ignored; *name; name++) {
         lua_pushnil(state);
         add(state, *name, ignore);
@@ -259,12 +283,17 @@ static int prepare(lua_State *state) {
     add(state, "pack", library);
     lua_pushliteral(state, " unpack");
     add(state, "unpack", library);
+    lua_pushliteral(state, " unpack_one");
+    add(state, "unpack_one", library);
+    lua_pushliteral(state, " unpack_limit");
+    add(state, "unpack_limit", library);
     lua_setglobal(state, "cmsgpack");
     lua_newtable(state);
     lua_pushnil(state);
     add(state, "clock", seconds);
     lua_setglobal(state, "os");
     grepvine_lua_open_numbers(state);
+    protect_globals(state);
     return 0;
 }
 

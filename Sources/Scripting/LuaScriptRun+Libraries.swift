@@ -1,8 +1,8 @@
 import CLua
 import GrepvineTransport
 
-/// The Lua library functions that are implemented in Swift: `redis.sha1hex`, `cmsgpack.pack` and
-/// `cmsgpack.unpack`.
+/// The Lua library functions that are implemented in Swift: `redis.sha1hex`, `redis.setresp` and
+/// `cmsgpack`.
 extension LuaScriptRun {
     /// Tables nested deeper than this are packed as nil.
     private static let maxPackDepth = 16
@@ -20,15 +20,44 @@ extension LuaScriptRun {
             for index in 1..<max(1, count) { pack(index + 1, state, &writer, depth: 0) }
             push(writer.bytes, state)
             return 0
-        default:
-            do throws(MsgpackError) {
-                var reader = try MsgpackReader(string(2, state))
-                while !reader.isAtEnd { try unpack(&reader, state) }
-                return 0
-            } catch {
-                push(Array("ERR cmsgpack.unpack: \(error)".utf8), state)
-                return 1
+        case " setresp":
+            let version = count == 2 ? lua_tonumber(state, 2) : 0
+            guard version == 2 || version == 3 else {
+                return fail("RESP version must be 2 or 3.", state)
             }
+            usesRESP3 = version == 3
+            return 0
+        case " unpack_one": return unpack(limit: 1, from: lua_tointeger(state, 3), state)
+        case " unpack_limit":
+            return unpack(limit: lua_tointeger(state, 3), from: lua_tointeger(state, 4), state)
+        default: return unpack(limit: 0, from: 0, state)
+        }
+    }
+
+    private func fail(_ message: String, _ state: OpaquePointer) -> Int32 {
+        push(Array("ERR \(message)".utf8), state)
+        return 1
+    }
+
+    /// Pushes the offset of the next value (-1 at the end) and up to `limit` values that start at
+    /// `offset` in the first argument. If both numbers are 0, pushes all values and no offset.
+    private func unpack(limit: Int, from offset: Int, _ state: OpaquePointer) -> Int32 {
+        let (bytes, top) = (string(2, state), lua_gettop(state))
+        guard limit >= 0, (0...bytes.count).contains(offset) else {
+            return fail("cmsgpack.unpack: the limit or the offset is out of range", state)
+        }
+        let unpacksAll = limit == 0 && offset == 0
+        do throws(MsgpackError) {
+            var reader = try MsgpackReader(Array(bytes[offset...]))
+            while !reader.isAtEnd, unpacksAll || Int(lua_gettop(state) - top) < limit {
+                try unpack(&reader, state)
+            }
+            guard !unpacksAll else { return 0 }
+            lua_pushinteger(state, reader.isAtEnd ? -1 : offset + reader.offset)
+            lua_insert(state, top + 1)
+            return 0
+        } catch {
+            return fail("cmsgpack.unpack: \(error)", state)
         }
     }
 

@@ -17,6 +17,8 @@ final class LuaScriptRun {
     /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
     /// make the reply arbitrarily large.
     private var replyElements = 0
+    /// Whether the script has called `redis.setresp(3)`.
+    var usesRESP3 = false
     /// Whether the script ran to its end without raising an error.
     private var hasReturned = false
     /// Supplies assumed values for keys that the script accesses but the node has not fetched yet,
@@ -113,12 +115,13 @@ final class LuaScriptRun {
 
     /// Sets the global `name` to an array of strings.
     private func push(_ strings: ArraySlice<[UInt8]>, _ name: String, _ state: OpaquePointer) {
+        push(Array(name.utf8), state)
         lua_createtable(state, Int32(clamping: strings.count), 0)
         for (index, string) in strings.enumerated() {
             push(string, state)
             lua_rawseti(state, -2, Int32(clamping: index + 1))
         }
-        lua_setfield(state, LUA_GLOBALSINDEX, name)
+        lua_rawset(state, LUA_GLOBALSINDEX)
     }
 
     func push(_ string: [UInt8], _ state: OpaquePointer) {
@@ -170,8 +173,9 @@ final class LuaScriptRun {
     }
 
     /// Pushes a reply using Redis's RESP2-to-Lua conversion: null becomes false and a status
-    /// becomes a table.
+    /// becomes a table. After `redis.setresp(3)`, the RESP3 types are converted differently.
     private func push(_ reply: CommandReply, _ state: OpaquePointer) {
+        if usesRESP3, pushRESP3(reply, state) { return }
         switch reply {
         case .null: lua_pushboolean(state, 0)
         case .integer(let number): lua_pushnumber(state, Double(number))
@@ -195,6 +199,40 @@ final class LuaScriptRun {
         }
     }
 
+    /// Pushes a reply whose type differs in RESP3. Returns false for any other reply.
+    private func pushRESP3(_ reply: CommandReply, _ state: OpaquePointer) -> Bool {
+        let elements = reply.elements
+        let pairs = stride(from: 1, to: elements.count, by: 2).lazy.map {
+            (elements[$0 - 1], elements[$0])
+        }
+        switch reply {
+        case .null: lua_pushnil(state)
+        case .pairs: push(.array(pairs.map { .array([$0, $1]) }), state)
+        case .double(let number):
+            lua_createtable(state, 0, 1)
+            lua_pushnumber(state, number)
+            lua_setfield(state, -2, "double")
+        case .map, .streams: pushTable(named: "map", pairs.map { ($0, $1) }, state)
+        case .set: pushTable(named: "set", elements.map { ($0, nil) }, state)
+        default: return false
+        }
+        return true
+    }
+
+    /// Pushes `{name = {key = value, …}}`. A nil value becomes `true`.
+    private func pushTable(
+        named name: String, _ entries: [(CommandReply, CommandReply?)], _ state: OpaquePointer
+    ) {
+        lua_createtable(state, 0, 1)
+        lua_createtable(state, 0, Int32(clamping: entries.count))
+        for (key, value) in entries where key != .null {
+            push(key, state)
+            if let value { push(value, state) } else { lua_pushboolean(state, 1) }
+            lua_rawset(state, -3)
+        }
+        lua_setfield(state, -2, name)
+    }
+
     private func push(_ text: String, named name: String, _ state: OpaquePointer) {
         lua_createtable(state, 0, 1)
         push(Array(text.utf8), state)
@@ -209,10 +247,12 @@ final class LuaScriptRun {
             let number = lua_tonumber(state, index)
             return .integer(Int64(exactly: number.rounded(.towardZero)) ?? .min)
         case LUA_TSTRING: return .bytes(string(index, state))
-        case LUA_TBOOLEAN: return lua_toboolean(state, index) == 1 ? .integer(1) : .null
+        case LUA_TBOOLEAN:
+            let isTrue = lua_toboolean(state, index) == 1
+            return isTrue || usesRESP3 ? .flag(isTrue) : .null
         case LUA_TTABLE:
             guard depth < Self.maxReplyDepth, replyElements < Self.maxReplyElements,
-                lua_checkstack(state, 4) == 1
+                lua_checkstack(state, 8) == 1
             else {
                 return .error(
                     "ERR script reply exceeds the limit of \(Self.maxReplyElements) elements or"
@@ -227,6 +267,7 @@ final class LuaScriptRun {
         let table = index < 0 ? lua_gettop(state) + 1 + index : index
         if let text = field("err", of: table, state) { return .error(text) }
         if let text = field("ok", of: table, state) { return text == "OK" ? .ok : .status(text) }
+        if let reply = typedReply(table, state, depth: depth) { return reply }
         var replies: [CommandReply] = []
         while true {
             lua_rawgeti(state, table, Int32(clamping: replies.count + 1))
@@ -237,11 +278,52 @@ final class LuaScriptRun {
         }
     }
 
+    /// Converts a table that stands for a RESP3 type, such as `{double = 1.5}`. Returns nil for any
+    /// other table. Big numbers and verbatim strings become bulk strings, as in RESP2.
+    private func typedReply(_ table: Int32, _ state: OpaquePointer, depth: Int) -> CommandReply? {
+        withField("double", of: table, LUA_TNUMBER, state) { .double(lua_tonumber(state, $0)) }
+            ?? withField("big_number", of: table, LUA_TSTRING, state) { .bytes(string($0, state)) }
+            ?? withField("verbatim_string", of: table, LUA_TTABLE, state) {
+                withField("string", of: $0, LUA_TSTRING, state) { .bytes(string($0, state)) }
+            }
+            ?? withField("map", of: table, LUA_TTABLE, state) {
+                .map(keys(of: $0, withValues: true, state, depth: depth))
+            }
+            ?? withField("set", of: table, LUA_TTABLE, state) {
+                .set(keys(of: $0, withValues: false, state, depth: depth))
+            }
+    }
+
+    /// Converts the keys of a table, each followed by its value if `withValues` is set.
+    private func keys(
+        of table: Int32, withValues: Bool, _ state: OpaquePointer, depth: Int
+    ) -> [CommandReply] {
+        var replies: [CommandReply] = []
+        lua_pushnil(state)
+        while lua_next(state, table) != 0 {
+            replyElements += withValues ? 2 : 1
+            replies.append(reply(-2, state, depth: depth + 1))
+            if withValues { replies.append(reply(-1, state, depth: depth + 1)) }
+            lua_settop(state, -2)
+        }
+        return replies
+    }
+
     private func field(_ name: String, of table: Int32, _ state: OpaquePointer) -> String? {
+        withField(name, of: table, LUA_TSTRING, state) {
+            String(decoding: string($0, state), as: UTF8.self)
+        }
+    }
+
+    /// Calls `body` with the stack index of a table's field. Returns nil if the field does not have
+    /// the given Lua type.
+    private func withField<Result>(
+        _ name: String, of table: Int32, _ type: Int32, _ state: OpaquePointer,
+        _ body: (Int32) -> Result?
+    ) -> Result? {
         push(Array(name.utf8), state)
         lua_rawget(state, table)
         defer { lua_settop(state, -2) }
-        guard lua_type(state, -1) == LUA_TSTRING else { return nil }
-        return String(decoding: string(-1, state), as: UTF8.self)
+        return lua_type(state, -1) == type ? body(lua_gettop(state)) : nil
     }
 }

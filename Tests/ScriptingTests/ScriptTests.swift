@@ -114,6 +114,38 @@ struct ScriptTests {
     }
 
     @Test(
+        "RESP3 types and partial unpacking work as in Valkey",
+        arguments: [
+            ("return {double=1.5}", "$3\r\n1.5\r\n"), ("return {big_number='12'}", "$2\r\n12\r\n"),
+            ("return {map={a=1}}", "*2\r\n$1\r\na\r\n:1\r\n"),
+            ("return {set={a=true}}", "*1\r\n$1\r\na\r\n"),
+            ("return {verbatim_string={format='txt', string='hi'}}", "$2\r\nhi\r\n"),
+            ("redis.setresp(3) return type(redis.call('get', 'none'))", "$3\r\nnil\r\n"),
+            ("redis.setresp(3) return redis.call('hgetall', 'h').map.a", "$1\r\nb\r\n"),
+            ("redis.setresp(3) return redis.call('smembers', 's').set.a", ":1\r\n"),
+            ("redis.setresp(3) return redis.call('zscore', 'z', 'a').double * 2", ":3\r\n"),
+            ("redis.setresp(3) return #redis.call('zrange', 'z', 0, 0, 'withscores')", ":1\r\n"),
+            ("redis.setresp(3) return false", ":0\r\n"),
+            ("redis.setresp(4)", "-ERR RESP version must be 2 or 3.\r\n"),
+            ("return {cmsgpack.unpack_one(cmsgpack.pack(7, 8))}", "*2\r\n:1\r\n:7\r\n"),
+            ("return {cmsgpack.unpack_one(cmsgpack.pack(7, 8), 1)}", "*2\r\n:-1\r\n:8\r\n"),
+            ("return {cmsgpack.unpack_one(cmsgpack.pack(7, 8), 2)}", "*1\r\n:-1\r\n"),
+            ("return (cmsgpack.unpack_limit(cmsgpack.pack({1}, 'a', 9), 2))", ":4\r\n"),
+        ])
+    func typedValues(_ text: String, _ reply: String) {
+        for command in [["HSET", "h", "a", "b"], ["SADD", "s", "a"], ["ZADD", "z", "1.5", "a"]] {
+            _ = client.complete(command)
+        }
+        #expect(client.complete(["EVAL", text, "0"]) == reply)
+    }
+
+    @Test("an undefined global is an error", arguments: ["return typo", "typo = 1"])
+    func globals(_ text: String) {
+        let reply = client.call("EVAL", text, "0")
+        #expect(reply.hasPrefix("-ERR") && reply.contains("global variable 'typo'"))
+    }
+
+    @Test(
         "numbers reach commands in the form that Valkey 9.1 gives them",
         arguments: [
             ("0.005", "0.005"), ("0.1 + 0.2", "0.30000000000000004"), ("1e-6", "0.000001"),

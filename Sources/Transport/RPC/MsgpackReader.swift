@@ -7,7 +7,8 @@ package struct MsgpackReader: ~Copyable {
     private let bytes: UnsafeRawBufferPointer
     private let ownsBytes: Bool
     private let unpacker: OpaquePointer
-    private var offset = 0
+    /// The number of bytes in the top-level values that have been read or begun.
+    package private(set) var offset = 0
     /// The read position in each array or map being read, innermost last.
     private var stack: [ContainerCursor] = []
 
