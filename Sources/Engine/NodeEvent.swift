@@ -100,9 +100,9 @@ package enum NodeEffect {
 package struct ClientFilter: Hashable, Sendable {
     /// The client IDs to match; nil matches all.
     package var ids: [UInt64]?
-    /// Whether the filter matches Redis's client type `normal`, which is the type of every
-    /// connection on the Redis port.
-    package var isNormal = true
+    /// The client type to match; nil matches all. A client is `pubsub` while it has subscriptions
+    /// and otherwise `normal`, so Redis's other types match no client.
+    package var type: String?
     package var address: String?
     /// A client to exclude, normally the requester.
     package var except: UInt64?

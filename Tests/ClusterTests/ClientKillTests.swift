@@ -4,6 +4,18 @@ import Testing
 extension ClusterTests {
     @Suite("CLIENT KILL")
     struct ClientKill {
+        @Test("TYPE pubsub selects the subscribers, and TYPE normal the other clients")
+        func byType() async throws {
+            try await ProcessCluster.run { cluster in
+                let (admin, subscriber) = (try cluster.redis(0), try cluster.redis(0))
+                _ = try subscriber.call("SUBSCRIBE", "news")
+                let normal = try #require(try admin.call("CLIENT", "LIST", "TYPE", "normal").text)
+                try #require(normal.contains("flags=N") && !normal.contains("flags=P"))
+                try #require(try admin.call("CLIENT", "KILL", "TYPE", "pubsub").integer == 1)
+                try #require(try subscriber.socket.readToEnd().isEmpty)
+            }
+        }
+
         @Test("a killed client that is blocked is disconnected and consumes nothing")
         func blockedClient() async throws {
             let commands = [

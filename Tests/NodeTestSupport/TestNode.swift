@@ -177,7 +177,7 @@ final class TestRedisClient {
             session.scanKeys(pattern, for: id.number, node: &test.node)
         case .listClients(let filter, let id):
             let line =
-                filter.accepts(session.id, "test")
+                filter.accepts(session.id, "test", test.node.pubSub.subscriptions)
                 ? session.clientListLine(test.node.pubSub.subscriptions, now: test.now.instant) : ""
             session.deliver(line, id.number, node: &test.node, output: &output)
         default: _ = test.search(effect)

@@ -114,7 +114,8 @@ extension Server {
     private func matchingClients(_ filter: ClientFilter) -> [ServerSession] {
         sessions.keys.sorted().compactMap { sessions[$0] }.filter { session in
             session.frontend == .resp && !session.isClosing
-                && filter.accepts(session.id, session.connection.peer.description)
+                && filter.accepts(
+                    session.id, session.connection.peer.description, node.pubSub.subscriptions)
         }
     }
 

@@ -236,7 +236,7 @@ extension ClientFilter {
                 }
                 ids = [id]
             case "ADDR": address = value
-            case "TYPE": isNormal = value.lowercased() == "normal"
+            case "TYPE": type = try Self.clientType(value)
             case "SKIPME": except = value.lowercased() == "no" ? nil : requester
             default: throw .syntax
             }
@@ -253,11 +253,8 @@ extension ClientFilter {
                 throw .syntax
             }
             guard option == "ID" else {
-                let type = String(decoding: arguments[index + 1].prefix(16), as: UTF8.self)
-                guard
-                    ["normal", "master", "replica", "slave", "pubsub"].contains(type.lowercased())
-                else { throw RESPArgumentError(text: "ERR Unknown client type '\(type)'") }
-                isNormal = type.lowercased() == "normal"
+                type = try Self.clientType(
+                    String(decoding: arguments[index + 1].prefix(16), as: UTF8.self))
                 index += 2
                 continue
             }
@@ -272,8 +269,16 @@ extension ClientFilter {
         }
     }
 
-    package func accepts(_ id: UInt64, _ address: String) -> Bool {
-        isNormal && ids?.contains(id) ?? true && id != except
+    private static func clientType(_ name: String) throws(RESPArgumentError) -> String {
+        guard ["normal", "master", "replica", "slave", "pubsub"].contains(name.lowercased()) else {
+            throw RESPArgumentError(text: "ERR Unknown client type '\(name)'")
+        }
+        return name.lowercased()
+    }
+
+    package func accepts(_ id: UInt64, _ address: String, _ subscriptions: Subscriptions) -> Bool {
+        let actualType = subscriptions.count(of: id) > 0 ? "pubsub" : "normal"
+        return type ?? actualType == actualType && ids?.contains(id) ?? true && id != except
             && self.address ?? address == address
     }
 }
