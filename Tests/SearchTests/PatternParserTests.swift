@@ -59,6 +59,14 @@ struct PatternParserTests {
         #expect(throws: PatternError.self) { try LineMatcher(GrepQuery("a\nb", options: "F")) }
     }
 
+    @Test(
+        "a repetition after a quotation applies to its last character",
+        arguments: [(#"\Qa.\E+"#, #"a\.+"#), (#"x\Q\E|\Q(b"#, #"x|\(b"#)])
+    func quotations(_ quoted: String, _ escaped: String) throws {
+        let expected = try PatternParser.syntax(of: GrepQuery(escaped))
+        #expect(try PatternParser.syntax(of: GrepQuery(quoted)) == expected)
+    }
+
     @Test("a pattern is limited to 4096 bytes")
     func length() throws {
         _ = try LineMatcher(GrepQuery(String(repeating: "a", count: 4096)))

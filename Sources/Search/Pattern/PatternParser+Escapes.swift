@@ -1,6 +1,6 @@
 extension PatternParser {
     /// Parses an escape sequence after its backslash, outside a character class.
-    mutating func escape() throws(PatternError) -> RegexAST? {
+    mutating func escape() throws(PatternError) -> RegexAST {
         let start = next - 1
         if let set = try escapedSet() {
             return .scalars(try removingLineTerminators(set, since: start))
@@ -12,7 +12,6 @@ extension PatternParser {
             return lineEnd
         case "b": return look(.wordBoundary)
         case "B": return look(.notWordBoundary)
-        case "Q": return try quotation()
         default: return try character(try escapedScalar())
         }
     }
@@ -23,15 +22,16 @@ extension PatternParser {
     }
 
     /// Parses the literal text of `\Q…\E`. Without `\E`, the text extends to the end of the
-    /// pattern. A repetition operator after it applies to the entire text.
-    private mutating func quotation() throws(PatternError) -> RegexAST? {
-        next += 1
+    /// pattern. Returns one node per character, or nil, consuming nothing, if `\Q` does not follow.
+    mutating func quotation() throws(PatternError) -> [RegexAST]? {
+        guard scalars[next...].starts(with: ["\\", "Q"]) else { return nil }
+        next += 2
         var items: [RegexAST] = []
         while let scalar = take() {
             if scalar == "\\", skip("E") { break }
             items.append(try character(scalar))
         }
-        return items.isEmpty ? nil : .concatenation(items)
+        return items
     }
 
     /// Parses a class escape such as `\w`, `\D` or `\p{…}`. Returns nil, consuming nothing, for any

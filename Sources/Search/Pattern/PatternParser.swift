@@ -79,8 +79,16 @@ struct PatternParser {
             skipVerboseSpace()
             guard let scalar = peek, scalar != "|", scalar != ")" else { break }
             let start = next
-            guard let item = try atom() else { continue }
-            items.append(try repetitions(of: item, since: start))
+            // A repetition operator after `\Q…\E` applies only to the last character, as in Perl.
+            var atoms: [RegexAST] = []
+            if let quoted = try quotation() {
+                atoms = quoted
+            } else if let item = try atom() {
+                atoms = [item]
+            }
+            guard let last = atoms.popLast() else { continue }
+            items += atoms
+            items.append(try repetitions(of: last, since: start))
         }
         return items.count == 1 ? items[0] : .concatenation(items)
     }
