@@ -44,6 +44,8 @@ import Testing
             head.isHead && head.keepsAlive && !head.acceptsChunkedEncoding && head.parameters == [])
         let absolute = try #require(request("GET http://n1/livez HTTP/1.1\r\nHost: n1\r\n\r\n"))
         #expect(absolute.path == "/livez" && absolute.query == nil)
+        let pathless = try #require(request("GET http://n1?x=a/b HTTP/1.1\r\nHost: n1\r\n\r\n"))
+        #expect(pathless.path == "/" && pathless.query == "x=a/b")
     }
 
     @Test("a truncated request asks for more bytes, also with Expect: 100-continue")

@@ -37,8 +37,8 @@ struct HTTPRequestLine {
         guard target.lowercased().hasPrefix("http://"), target.utf8.count > 7 else {
             throw HTTPError(400, "the request target is malformed")
         }
-        guard let slash = target.dropFirst(7).firstIndex(of: "/") else { return "/" }
-        return target[slash...]
+        let rest = target.dropFirst(7).drop { $0 != "/" && $0 != "?" }
+        return rest.hasPrefix("/") ? rest : "/" + rest
     }
 }
 
