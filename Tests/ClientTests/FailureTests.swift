@@ -1,3 +1,4 @@
+import Foundation
 import GrepvineClient
 import GrepvineTransport
 import Testing
@@ -15,6 +16,7 @@ struct FailureTests {
             #expect(failure?.code == .timedOut)
             #expect(failure?.isDefinite == true)
             #expect(failure?.message.contains("1.0 seconds") == true)
+            #expect(failure?.localizedDescription == failure?.description)
         }
     }
 
