@@ -92,7 +92,7 @@ extension Command {
     static let synonyms = [
         "ls": "keys", "list": "keys", "scan": "keys", "find": "grep", "search": "grep",
         "rg": "grep", "info": "status", "health": "status", "ping": "status", "stats": "status",
-        "nodes": "members", "delete": "del", "rm": "del", "remove": "del", "unset": "del",
+        "nodes": "members", "delete": "del", "rm": "del", "unset": "del",
         "put": "set", "write": "set", "read": "get", "cat": "get", "import": "load",
         "add": "load", "upload": "load", "start": "serve", "run": "serve", "server": "serve",
         "demo": "dev", "persist": "expire", "where": "explain",
