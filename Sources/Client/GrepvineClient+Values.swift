@@ -232,14 +232,22 @@ extension Client {
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws(GrepvineFailure) -> GrepvineTimeToLive {
-        let key = try validate(key)
+        try await timeToLive(of: validate(key), consistency, timeout) { $0.expiry }
+    }
+
+    /// Returns the time left until the expiry that `expiry` finds in the key's entry.
+    package func timeToLive(
+        of key: Key, _ consistency: Consistency?, _ timeout: Duration? = nil,
+        expiry: @Sendable (Entry) -> WallTime?
+    ) async throws(Failure) -> GrepvineTimeToLive {
+        try validate(key)
         let typedRequest = TypedRequest.entry(of: key, consistency ?? configuration.readConsistency)
         let reply = try await reply(
             to: typedRequest.request, from: .owner(Partition(of: key)), timeout: timeout)
         guard let entry = try typedRequest.output(in: try reply.result.get()) else {
             return .absent
         }
-        guard let expiry = entry.expiry else { return .unlimited }
+        guard let expiry = expiry(entry) else { return .unlimited }
         return .remaining(max(.zero, expiry - (reply.time ?? SystemClock.wall())))
     }
 

@@ -1,4 +1,6 @@
 import Foundation
+import GrepvineClient
+import GrepvineDistCore
 import GrepvineEngine
 import Testing
 
@@ -21,6 +23,24 @@ struct KeyCommandTests {
                 == Self.latin1.bytes + [0x0a])
         #expect(await node.run("del", Self.latin1, Self.latin1, "none").output == "1\n")
         #expect(await node.run("get", Self.latin1).code == .negative)
+    }
+
+    @Test("ttl and expire use the key's own expiry for a hash whose fields all expire")
+    func expiringFields() async throws {
+        let node = try SingleNodeFixture()
+        let time = Int64(Date().timeIntervalSince1970 * 1000) + 5_000_000
+        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+            _ = try await client.set(
+                "h", Array("f\tv\t\(time)\n".utf8), contentType: .hash,
+                expiration: .at(WallTime(milliseconds: time)))
+            #expect(await node.run("ttl", "h").output == "never\n")
+            #expect(await node.run("expire", "h", "36500d").code == .success)
+            #expect(await node.run("ttl", "h").output.hasPrefix("31535"))
+            #expect(try await client.get("h")?.expiry?.milliseconds == time)
+            #expect(await node.run("expire", "h", "never").code == .success)
+            #expect(await node.run("ttl", "h").output == "never\n")
+            #expect(try await client.get("h")?.expiry?.milliseconds == time)
+        }
     }
 
     @Test("keys lists keys with any value, and del deletes by prefix")

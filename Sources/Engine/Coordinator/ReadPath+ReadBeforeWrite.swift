@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 
 /// The write step of requests that read the key first: deletes and expiry changes.
@@ -41,7 +42,8 @@ extension ReadPath {
             let receipt = WriteReceipt(version: .zero, acks: owners, owners: owners, existed: false)
             return context.reply(.written(receipt), to: change.request)
         }
-        if change.expiration == .never, record.expiry == nil {
+        var value = StoredValue(record)
+        if change.expiration == .never, value.expiry == nil {
             let owners = read.coordinator.owners.count
             return context.reply(
                 .written(WriteReceipt(version: .zero, acks: owners, owners: owners)),
@@ -55,6 +57,11 @@ extension ReadPath {
         case .keep: mutation.expiry = record.expiry
         case .at(let time): mutation.expiry = time
         case .after(let time): mutation.ttl = time
+        }
+        // The record of a hash can expire with its fields, before the key's own expiry.
+        if record.contentType == .hash, change.expiration != .keep {
+            value.expiry = mutation.ttl.take().map { context.now.wall + $0 } ?? mutation.expiry
+            (mutation.value, mutation.expiry) = value.recordContents
         }
         context.events.append(
             .mutate(

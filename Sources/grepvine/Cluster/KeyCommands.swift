@@ -1,4 +1,5 @@
 import GrepvineClient
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineTransport
@@ -68,8 +69,8 @@ extension Command {
         summary: "Print the time to live of a key in seconds, or `never`."
     ) { invocation in
         let level = invocation.values.consistency("consistency")
-        let time = try await invocation.cluster.use {
-            try await $0.ttl(invocation.key, consistency: level)
+        let time = try await invocation.cluster.use { client in
+            try await client.timeToLive(of: invocation.key, level) { StoredValue($0).expiry }
         }
         switch time {
         case .absent: return invocation.reportNotFound()
