@@ -4,8 +4,8 @@ import GrepvineDistCore
 struct PartitionCounters {
     var digest = PartitionDigest.empty
     var values = 0
-    /// The number of values that are chunks: separately stored sections of a large collection.
-    var chunks = 0
+    /// The number of values that are chunks of large collections or commit records.
+    var internalValues = 0
     /// The number of values in databases other than 0 (`DatabaseKeyPrefix`).
     var otherDatabaseValues = 0
     /// The number of values whose records exceed `largeRecordThreshold` bytes.

@@ -4,6 +4,8 @@ package import GrepvineDistCore
 struct ChunkDirectory {
     /// The names of the stored chunks, by the key of their collection.
     private(set) var names: [Key: Set<[UInt8]>] = [:]
+    /// The number of stored chunks.
+    private(set) var count = 0
     /// The collections whose root (the record that lists the chunks) and stored chunks may have
     /// ceased to match since the last `takeChangedCollections`.
     var changed: [Key] = []
@@ -12,6 +14,7 @@ struct ChunkDirectory {
     var legacy: [Key] = []
 
     mutating func insert(_ key: [UInt8]) {
+        count += 1
         guard let (collection, name) = InternalKey.parseChunk(key) else {
             return legacy.append(Key(key))
         }
@@ -19,6 +22,7 @@ struct ChunkDirectory {
     }
 
     mutating func remove(_ key: [UInt8]) {
+        count -= 1
         guard let (collection, name) = InternalKey.parseChunk(key) else { return }
         names[collection]?.remove(name)
         if names[collection]?.isEmpty == true { names[collection] = nil }
@@ -27,7 +31,7 @@ struct ChunkDirectory {
 
 extension RecordStore {
     /// The number of stored chunks: sections of large collections, each under an `InternalKey`.
-    package var chunks: Int { totals.chunks }
+    package var chunks: Int { chunkDirectory.count }
 
     /// The keys of the collections of which any chunk is stored, in no particular order.
     package var collectionsWithChunks: [Key] { Array(chunkDirectory.names.keys) }

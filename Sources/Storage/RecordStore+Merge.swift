@@ -165,10 +165,10 @@ extension RecordStore {
         guard !isTombstone else { return }
         if source.contentType.isChunked { didStoreRoot(source.key, replacing: stored) }
         if source.contentType.isCollection { collections.add(source.key, source.contentType) }
-        if source.contentType.isChunk {
-            partitions[number].chunks += 1
-            totals.chunks += 1
-            chunkDirectory.insert(Array(source.key))
+        if source.contentType.isChunk { chunkDirectory.insert(Array(source.key)) }
+        if source.contentType.isHidden {
+            partitions[number].internalValues += 1
+            totals.internalValues += 1
         } else if source.key.first == Self.databasePrefix {
             addToCounters(source.key, number, expires: expiry != 0, by: 1)
         }
@@ -200,8 +200,10 @@ extension RecordStore {
         if record.contentType.isChunk {
             chunkDirectory.remove(Array(record.key))
             collections.removeChunk(record.key)
-            partitions[partition].chunks -= 1
-            totals.chunks -= 1
+        }
+        if record.contentType.isHidden {
+            partitions[partition].internalValues -= 1
+            totals.internalValues -= 1
         } else if record.key.first == Self.databasePrefix {
             addToCounters(record.key, partition, expires: expiry != 0, by: -1)
         }

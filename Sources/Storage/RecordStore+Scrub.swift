@@ -32,8 +32,8 @@ extension RecordStore {
         totals.tombstoneBytes += recomputed.tombstoneBytes - current.tombstoneBytes
         totals.expiring += recomputed.expiring - current.expiring
         totals.largeValues += recomputed.largeValues - current.largeValues
-        (recomputed.chunks, recomputed.otherDatabaseValues) = (
-            current.chunks, current.otherDatabaseValues
+        (recomputed.internalValues, recomputed.otherDatabaseValues) = (
+            current.internalValues, current.otherDatabaseValues
         )
         partitions[number] = recomputed
         return outcome

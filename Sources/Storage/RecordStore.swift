@@ -73,19 +73,18 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     /// Returns the number of keys of database 0 in a partition whose newest record is a value,
-    /// excluding the internal keys that hold chunks of large collections.
+    /// excluding internal keys.
     package func liveKeys(in partition: Partition) -> Int {
         let state = partitions[Int(partition.number)]
-        return state.values - state.chunks - state.otherDatabaseValues
+        return state.values - state.internalValues - state.otherDatabaseValues
     }
 
     package func tombstones(in partition: Partition) -> Int {
         partitions[Int(partition.number)].tombstones
     }
 
-    /// The number of keys in all databases whose newest record is a value, excluding the internal
-    /// keys that hold chunks of large collections.
-    package var liveKeys: Int { totals.values - totals.chunks }
+    /// The number of keys in all databases whose newest record is a value, excluding internal keys.
+    package var liveKeys: Int { totals.values - totals.internalValues }
 
     /// Whether any value's record is larger than 4 KiB.
     package var hasLargeRecords: Bool { totals.largeValues > 0 }

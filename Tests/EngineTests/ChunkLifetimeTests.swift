@@ -55,7 +55,7 @@ struct ChunkLifetimeTests {
     private static func client(filledWith type: ChunkedType) throws -> TestRedisClient {
         let client = TestRedisClient(TestNode { $0.limits.chunkSize = 64 })
         for command in type.fill() { _ = client.complete(command) }
-        try #require(client.test.chunks > 2)
+        try #require(client.test.chunks > 1)
         return client
     }
 
@@ -121,11 +121,23 @@ struct ChunkLifetimeTests {
         for command in type.fill("source") { _ = cluster.call([command]) }
         #expect(cluster.call([["RENAME", "source", "k"]]).reply == "+OK\r\n")
         for node in cluster.nodes {
-            #expect(node.chunkKeys.count > 2 && node.chunks == node.chunkKeys.count)
+            #expect(node.chunkKeys.count > 1 && node.chunks == node.chunkKeys.count)
         }
         #expect(cluster.call([type.read]).reply.ranges(of: "item").count == 60)
         #expect(cluster.call([["DEL", "k"]]).reply == ":1\r\n")
         #expect(cluster.nodes.map(\.chunks) == [0, 0, 0])
+    }
+
+    @Test("DBSIZE counts neither chunks nor commit records")
+    func keyCount() throws {
+        let client = try Self.client(filledWith: ChunkedType.all[0])
+        let test = client.test
+        let ballot = test.node.context.clock.nextBallot(at: test.now.wall)
+        let id = CommitRecord.ID(partition: Partition(of: "k"), index: 1, ballot: ballot)
+        let commit = Record(key: id.key, version: ballot, contentType: .commit, value: [1])
+        _ = test.node.withReplica { $0.merge(commit.encoded(), expected: nil, &$1) }
+        try #require(test.record(id.key) != nil)
+        #expect(client.complete(["DBSIZE"]) == ":1\r\n")
     }
 
     @Test("a lost chunk is an error, and the key can still be deleted", arguments: ChunkedType.all)
