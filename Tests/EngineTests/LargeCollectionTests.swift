@@ -82,6 +82,19 @@ struct LargeCollectionTests {
         #expect(client.complete(["LLEN", "k"]) == ":70\r\n")
     }
 
+    @Test("SMOVE and RENAMENX load only the chunks that they need")
+    func loadsFewChunks() {
+        // The root of a set of 20 MB in two chunks.
+        let root = StoredValue(
+            Array("\t2\n\ta\t9\t10000000\t0\n\tb\t9\t10000000\t5\n".utf8), .chunkedSet)
+        let context = AtomicCommand.Context(now: WallTime(milliseconds: 1), maxValueSize: 2000)
+        var transaction = TransactionContext(["from": root, "to": root], context)
+        #expect(
+            transaction.perform(AtomicCommand("renamenx", "from", "to").arguments) == .integer(0))
+        _ = transaction.perform(AtomicCommand("smove", "from", "to", "member").arguments)
+        #expect(transaction.missingInput != nil)
+    }
+
     @Test("a change inside a long list replaces only one chunk")
     func changesOneChunk() {
         let client = Self.client()

@@ -112,6 +112,17 @@ package struct ChunkedList: Sendable {
         Chunk(line: index[line(atHead: atHead)].dropLast())
     }
 
+    /// Returns the chunks that hold any of the `count` elements at one end, outermost first.
+    func chunks(covering count: Int, atHead: Bool) -> [Chunk] {
+        var remaining = count - CollectionTextCodec.count(atHead ? head : tail)
+        guard remaining > 0, let outermost = chunk(atHead: atHead) else { return [] }
+        guard remaining > outermost.elements else { return [outermost] }
+        return (atHead ? chunks : chunks.reversed()).prefix { chunk in
+            defer { remaining -= chunk.elements }
+            return remaining > 0
+        }
+    }
+
     /// Returns the byte range of the first or last index line, including its line feed.
     private func line(atHead: Bool) -> Range<Int> {
         atHead

@@ -141,7 +141,7 @@ extension TransactionContext {
         _ transaction: inout TransactionContext, _ key: [UInt8], _ search: GeoSearch
     ) throws(CommandFailure) -> CommandReply {
         let value = try transaction.value(of: key)
-        if let target = search.target { _ = try transaction.value(of: target) }
+        if let target = search.target { _ = try transaction.stored(target) }
         let found = value == nil ? [] : try search.results(in: try AtomicCommand.members(value))
         guard let target = search.target else { return search.reply(found) }
         var stored: StoredValue?

@@ -28,8 +28,8 @@ extension TransactionContext {
             "Renames a key only if the destination does not exist."
         ) {
             (transaction, arguments) throws(CommandFailure) in
-            guard try transaction.value(of: try arguments[1]) != nil else { throw noSuchKey }
-            guard try transaction.value(of: try arguments[2]) == nil else { return .flag(false) }
+            guard try transaction.stored(try arguments[1]) != nil else { throw noSuchKey }
+            guard try transaction.stored(try arguments[2]) == nil else { return .flag(false) }
             try move(&transaction, arguments)
             return .flag(true)
         },
@@ -83,7 +83,7 @@ extension TransactionContext {
             throw CommandFailure(text: "ERR source and destination objects are the same")
         }
         let value = try transaction.value(of: source)
-        let isFree = try transaction.value(of: target) == nil
+        let isFree = try transaction.stored(target) == nil
         guard value != nil, isFree || isReplacing else { return false }
         try transaction.set(target, to: value)
         return true

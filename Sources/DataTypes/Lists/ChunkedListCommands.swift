@@ -73,15 +73,16 @@ extension AtomicCommand {
         _ count: Int, from list: inout ChunkedList, in value: inout StoredValue?, _ context: Context
     ) -> CommandReply {
         let atHead = name == "lpop"
-        while CollectionTextCodec.count(atHead ? list.head : list.tail) < count,
-            let chunk = list.chunk(atHead: atHead)
-        {
-            guard let text = chunk.text(in: value?.loadedChunks ?? [:]) else {
-                value?.missingChunks = [chunk.name]
-                return .null
-            }
-            list.inlineChunk(atHead: atHead, text)
+        let needed = list.chunks(covering: count, atHead: atHead)
+        let bytes = needed.dropLast().reduce(0) { $0 + $1.bytes }
+        guard bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(bytes) }
+        let loaded = value?.loadedChunks ?? [:]
+        let texts = needed.compactMap { $0.text(in: loaded) }
+        guard texts.count == needed.count else {
+            value?.missingChunks = needed.filter { $0.text(in: loaded) == nil }.map(\.name)
+            return .null
         }
+        for text in texts { list.inlineChunk(atHead: atHead, text) }
         guard list.hasChunks else {
             list.store(in: &value)
             return apply(to: &value, context)

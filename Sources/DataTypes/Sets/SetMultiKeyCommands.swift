@@ -8,8 +8,9 @@ extension TransactionContext {
             {
                 (transaction, arguments) throws(CommandFailure) in
                 let member = try arguments[3]
-                guard try transaction.value(of: try arguments[1]) != nil else { return .integer(0) }
-                _ = try AtomicCommand.elements(try transaction.value(of: try arguments[2]), .set)
+                guard try transaction.kind(of: try arguments[1]) != nil else { return .integer(0) }
+                let kind = try transaction.kind(of: try arguments[2])
+                guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
                 let reply = transaction.perform([Array("srem".utf8), try arguments[1], member])
                 guard reply == .integer(1) else { return reply }
                 try transaction.require([Array("sadd".utf8), try arguments[2], member])

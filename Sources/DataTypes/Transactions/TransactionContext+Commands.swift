@@ -177,7 +177,7 @@ extension TransactionContext {
         let names = keys.filter { key in next.map { key.position < $0 } ?? true }.map(\.key)
         if type != nil { try transaction.prepare(names) }
         for key in names {
-            if let type, try transaction.value(of: key.bytes)?.contentType.redisName != type {
+            if let type, try transaction.stored(key.bytes)?.contentType.redisName != type {
                 continue
             }
             found.append(.bytes(transaction.name(of: key)))
