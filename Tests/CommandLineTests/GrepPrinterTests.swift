@@ -67,7 +67,7 @@ struct GrepPrinterTests {
         let documents = [(key: "a", text: Array("x\0foo\n".utf8)), (key: "b", text: [0x66, 0])]
         #expect(
             try Self.ours(["^foo"], over: documents).bytes
-                == Ripgrep.run(["^foo"], over: documents).bytes)
+                == Ripgrep.run(["--no-mmap", "^foo"], over: documents).bytes)
     }
 
     @Test("a matching element with a NUL byte is replaced by the notice of a binary match")

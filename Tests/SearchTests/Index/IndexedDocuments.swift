@@ -108,6 +108,7 @@ enum ReferenceCaseFold {
     }
 
     static func representative(of scalar: UInt32) -> UInt32 {
+        if scalar == 0 { return 10 }
         let equals = CaseFolding.closure(of: ScalarSet(scalar)).ranges.flatMap { Array($0) }
         return equals.first { (0x61...0x7a).contains($0) } ?? equals[0]
     }
