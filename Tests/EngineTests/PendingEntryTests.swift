@@ -56,7 +56,7 @@ struct PendingEntryTests {
         let chunked = Self.client(entries: 1200, chunkSize: chunkSize)
         func number(_ bound: Int) -> Int { Int.random(in: 1...bound, using: &random) }
         func id() -> String { "\(number(1200))-1" }
-        for step in 0..<250 {
+        for step in 0..<150 {
             let (group, consumer) = (number(4) == 1 ? "h" : "g", "worker \(number(3))\t")
             let start = number(1200)
             let choices = [

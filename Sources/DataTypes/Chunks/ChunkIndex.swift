@@ -10,9 +10,13 @@ protocol ChunkSortKey: Comparable, Hashable, Sendable {
     var encoded: [UInt8] { get }
     /// Returns a position with a short encoding that is above `previous` and not above this one.
     func shortened(above previous: Self) -> Self
+    /// Whether the lines of a chunk always have distinct positions in ascending order.
+    static var hasOrderedLines: Bool { get }
 }
 
 extension ChunkSortKey {
+    static var hasOrderedLines: Bool { false }
+
     func shortened(above previous: Self) -> Self { self }
 }
 
@@ -91,7 +95,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     /// Creates an index with all of `text` in one chunk, which is not stored yet.
     init(_ text: [UInt8]) {
         guard !text.isEmpty else { return }
-        chunks = [Self.chunk(text, from: Position(CollectionTextCodec.element(text[...])))]
+        let line = text[..<CollectionTextCodec.end(ofFirst: 1, in: text)]
+        chunks = [Self.chunk(text, from: Position(CollectionTextCodec.element(line)))]
     }
 
     private static func chunk(_ text: [UInt8], from first: Position) -> Chunk {
@@ -183,8 +188,23 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         guard chunks.contains(where: isOversized) else { return }
         chunks = chunks.flatMap { chunk in
             guard isOversized(chunk), let new = chunk.new else { return [chunk] }
-            return Self.split(new, to: size)
+            return Position.hasOrderedLines ? Self.cut(new, to: size) : Self.split(new, to: size)
         }
+    }
+
+    /// Splits ordered lines, decoding only the first line of each new chunk.
+    private static func cut(_ new: UnstoredChunk, to size: Int) -> [Chunk] {
+        var (chunks, start) = ([Chunk](), 0)
+        while start < new.text.count {
+            let last = min(start + max(1, size), new.text.count) - 1
+            let end = CollectionTextCodec.end(ofFirst: 1, in: new.text, from: last)
+            let text = Array(new.text[start..<end])
+            let line = text[..<CollectionTextCodec.end(ofFirst: 1, in: text)]
+            let first = Position(CollectionTextCodec.element(line))
+            chunks.append(chunk(text, from: start == 0 ? min(new.first, first) : first))
+            start = end
+        }
+        return chunks
     }
 
     private static func split(_ new: UnstoredChunk, to size: Int) -> [Chunk] {

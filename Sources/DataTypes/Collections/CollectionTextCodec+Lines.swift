@@ -68,6 +68,10 @@ extension CollectionTextCodec {
     /// Returns the offset just past the first `count` lines from `start`.
     static func end(ofFirst count: Int, in lines: [UInt8], from start: Int = 0) -> Int {
         let text = unsafe lines.span.bytes
+        // Counting a whole batch would make iterating over short lines slow.
+        if count == 1, start < text.byteCount {
+            return min(feed(in: text, from: start) + 1, text.byteCount)
+        }
         var (end, remaining) = (start, count)
         while remaining > 0, end + batchSize <= text.byteCount {
             let feeds = feeds(in: text, from: end)

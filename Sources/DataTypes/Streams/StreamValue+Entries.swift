@@ -276,6 +276,8 @@ extension LoadedChunks {
 }
 
 extension StreamID: ChunkSortKey {
+    static var hasOrderedLines: Bool { true }
+
     init(_ element: CollectionElement) { self.init(startOf: element.name[...]) }
 
     init(encoded: ArraySlice<UInt8>) { self = StreamID(encoded) ?? .lowest }
