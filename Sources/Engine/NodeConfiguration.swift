@@ -121,6 +121,8 @@ public struct NodeConfiguration: Sendable {
         /// A single node writes the keys of a transaction one by one (violates design decision
         /// 0061).
         case unbatchedTransactions
+        /// MSET and DEL write their keys separately (violates design decision 0064).
+        case separateWrites
         /// A node that stops after a failed sync still writes a checkpoint (violates D1).
         case checkpointAfterFailedSync
         /// The chunks of a deleted, overwritten or expired collection are never collected (violates

@@ -91,8 +91,7 @@ struct RedisWorkload {
             return [key, "#\(call) " + String(repeating: ".", count: padding)]
         }
         switch (choice, keys.count) {
-        case (0, 1): return RedisOperation(["DEL"] + keys, purpose)
-        case (0, _): return RedisOperation(multi: keys.map { ["DEL", $0] }, purpose)
+        case (0, _): return RedisOperation(["DEL"] + keys, purpose)
         case (_, 1): return RedisOperation(["SET"] + pairs[0], purpose)
         case (1...2, _): return RedisOperation(multi: pairs.map { ["SET"] + $0 }, purpose)
         default: return RedisOperation(["MSET"] + pairs.joined(), purpose)

@@ -82,7 +82,8 @@ enum DataCommands {
     ) -> Bool {
         let level = client.state.writeLevel ?? node.context.configuration.writeConsistency
         guard keyCount > 1, keyCount <= Transaction.maxKeys, level != .one,
-            arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize
+            arguments.reduce(0, { $0 + $1.count }) <= maxAtomicWriteSize,
+            node.context.configuration.plantedBug != .separateWrites
         else { return false }
         var transaction = Transaction(.command(arguments.map { Array($0) }))
         transaction.writeLevel = level

@@ -1,0 +1,111 @@
+import GrepvineEngine
+import GrepvineSimulation
+import Testing
+
+@Suite("Randomised runs with Redis clients, direct clients, full memory and failed syncs")
+struct FrontendSeedTests {
+    /// Returns the first seeds whose plans have the given property.
+    private static func seeds(_ count: Int, where isSuitable: (SimulationPlan) -> Bool) -> [UInt64]
+    {
+        var seeds: [UInt64] = []
+        for seed in 1...10_000 as ClosedRange<UInt64> where seeds.count < count {
+            if isSuitable(SimulationPlan(seed: seed)) { seeds.append(seed) }
+        }
+        return seeds
+    }
+
+    /// Runs the first seed whose plan has the given property, and expects no violation.
+    private static func run(where isSuitable: (SimulationPlan) -> Bool) throws -> SimulationReport {
+        let seed = try #require(seeds(1, where: isSuitable).first)
+        let report = Simulation.run(seed: seed)
+        #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+        return report
+    }
+
+    /// Whether a planted bug causes a violation that contains `text`, in one of five suitable runs.
+    private static func finds(
+        _ bug: NodeConfiguration.PlantedBug, _ text: String,
+        where isSuitable: (SimulationPlan) -> Bool
+    ) -> Bool {
+        var options = SimulationOptions()
+        options.plantedBug = bug
+        return seeds(5, where: isSuitable).contains { seed in
+            Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
+        }
+    }
+
+    @Test("Redis clients of a cluster use the fast path, transactions and chunks")
+    func redisClients() throws {
+        let report = try Self.run {
+            $0.hasRedisClients && $0.nodes >= 3 && $0.allowsFastPath && $0.evictingMemory == nil
+        }
+        for name in ["reply on the fast path", "MULTI", "MSET", "RENAMENX", "FLUSHALL"] {
+            #expect(report.coverage["Redis \(name)"] != nil, "\(name)")
+        }
+        #expect(report.coverage.keys.count { $0.hasPrefix("add to a chunked") } >= 2)
+    }
+
+    @Test("a run without the fast path sends no reply on it")
+    func withoutFastPath() throws {
+        let report = try Self.run { $0.hasRedisClients && $0.nodes > 1 && !$0.allowsFastPath }
+        #expect(report.coverage["Redis SET"] != nil)
+        #expect(report.coverage["Redis reply on the fast path"] == nil)
+    }
+
+    @Test("a single node that keeps running out of memory loses nothing")
+    func fullMemory() throws {
+        let report = try Self.run { $0.fullMemory != nil && $0.nodes == 1 }
+        #expect(report.coverage["Redis error OOM", default: 0] > 20)
+    }
+
+    @Test("a single node whose syncs fail loses no acknowledged write (D1)")
+    func failedSyncs() throws {
+        let report = try Self.run { $0.hasFailedSyncs && $0.nodes == 1 }
+        #expect(report.faults["failed sync", default: 0] > 0)
+    }
+
+    @Test("direct clients complete reads and writes, and fall back to a node under faults")
+    func directClients() throws {
+        let report = try Self.run { $0.hasDirectClients && $0.nodes >= 3 }
+        for name in ["direct read", "direct write", "fallback of a direct write"] {
+            #expect(report.coverage[name] != nil, "\(name)")
+        }
+    }
+
+    @Test("plans of the first revision have none of the later ingredients")
+    func firstRevision() {
+        for seed in 1...200 as ClosedRange<UInt64> {
+            let plan = SimulationPlan(seed: seed, revision: 1)
+            #expect(!plan.hasRedisClients && !plan.hasDirectClients && !plan.hasFailedSyncs)
+            #expect(plan.allowsFastPath && plan.fullMemory == nil)
+        }
+    }
+
+    @Test("the simulator detects a full node that writes a transaction key by key")
+    func findsUnbatchedTransactions() {
+        #expect(
+            Self.finds(.unbatchedTransactions, "redis:") { $0.fullMemory != nil && $0.nodes == 1 })
+    }
+
+    @Test("the simulator detects an MSET that writes its keys separately")
+    func findsSeparateWrites() {
+        #expect(
+            Self.finds(.separateWrites, "written together") {
+                $0.hasRedisClients && $0.nodes >= 3 && $0.evictingMemory == nil
+            })
+    }
+
+    @Test("the simulator detects a checkpoint that is written after a failed sync (D1)")
+    func findsCheckpointAfterFailedSync() {
+        #expect(
+            Self.finds(.checkpointAfterFailedSync, "lost write") {
+                $0.hasFailedSyncs && $0.nodes == 1
+            })
+    }
+
+    @Test("the simulator detects chunks that outlive their collection")
+    func findsLeakedChunks() {
+        #expect(
+            Self.finds(.leakedChunks, "unreferenced chunk") { $0.hasRedisClients && $0.nodes == 1 })
+    }
+}
