@@ -44,8 +44,8 @@ extension Node {
     /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
     package var problem: String? {
         if let diskError = context.metrics.disk?.fullReason {
-            return "cannot write to disk, so writes are rejected and only reads are served:"
-                + " \(diskError)"
+            return "cannot write to disk, so writes are rejected and only reads and removals are"
+                + " served: \(diskError)"
         }
         if let disk = context.metrics.disk, disk.free < disk.largestFile {
             return
@@ -54,7 +54,7 @@ extension Node {
         }
         guard memoryMonitor.isFull else { return nil }
         return "memory is full (\(store.usedBytes) of \(store.maxUsedBytes ?? 0) bytes for records"
-            + " in use), so writes are rejected and only reads are served;"
+            + " in use), so writes are rejected and only reads and removals are served;"
             + " \(OutOfMemoryMonitor.hint)"
     }
 }

@@ -80,7 +80,10 @@ extension Server {
         for serial in freed { wal.delete(serial) }
     }
 
-    func updateDiskMetrics() { node.context.metrics.disk = writeAheadLog?.metrics }
+    func updateDiskMetrics() {
+        writeAheadLog?.recheckFreeSpace()
+        node.context.metrics.disk = writeAheadLog?.metrics
+    }
 
     private func handleDiskFailure(_ error: DataDirectoryError) {
         logEvent(
@@ -155,7 +158,7 @@ extension Server {
             case .checkpointWritten(let metadataSequence, let nextSerial):
                 node.checkpointWasWritten(metadataSequence)
                 wal.newFiles.removeFiles(before: nextSerial)
-                if wal.isOutOfSpace { _ = wal.refillReserve() }
+                wal.recheckFreeSpace()
             case .failed(let error): handleDiskFailure(error)
             }
         }

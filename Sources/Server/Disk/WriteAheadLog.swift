@@ -111,6 +111,15 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         return reserve.grow(to: reserveTarget, leaving: headroom)
     }
 
+    /// Refills the reserve after an allocation has failed, and forgets the failure if the file would
+    /// fit now. Transactions are rejected while it is remembered, so they never retry it.
+    func recheckFreeSpace() {
+        guard let size = allocationFailure?.size, refillReserve(),
+            reserve.room(leaving: headroom) >= size
+        else { return }
+        allocationFailure = nil
+    }
+
     var isReserveLow: Bool {
         guard allocationFailure != nil else { return false }
         let missing = reserveTarget * 2 / 3 - reserve.size
