@@ -4,6 +4,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineFrontends
 @testable import NodeTestSupport
 
 /// A node in Redis Cluster mode with two connected, gossiping peers.
