@@ -80,9 +80,23 @@ extension AtomicCommandCoordinator {
         transactions[id]?.space = claim
         transactions[id]?.stage = .reserving
         if !claim.pending.isEmpty {
-            transactions[id]?.spaceDeadline = now + context.timeouts.retry * 2
-            context.schedule(.transactionRetry(id), after: context.timeouts.retry * 2)
+            transactions[id]?.spaceDeadline = now + context.timeouts.operation
+            reportProgress(of: run, &context)
+            context.schedule(.transactionRetry(id), after: context.timeouts.retry)
         }
+        continueReserving(id, &context, &replica)
+    }
+
+    /// Asks again the owners that have not reported their free memory, and stops waiting for those
+    /// that are unreachable or too late.
+    mutating func repeatSpaceQueries(
+        of id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let run = transactions[id] else { return }
+        transactions[id]?.space.pending = run.space.pending.filter {
+            context.now.instant < run.spaceDeadline && context.send(SpaceQueryMessage(), id, to: $0)
+        }
+        context.schedule(.transactionRetry(id), after: context.timeouts.retry)
         continueReserving(id, &context, &replica)
     }
 
@@ -116,7 +130,7 @@ extension AtomicCommandCoordinator {
             return
         }
         guard run.space.pending.isEmpty else { return }
-        var (code, cause) = (Failure.Code.unavailable, "too few owners of the keys are reachable")
+        var (code, cause) = (Failure.Code.unavailable, "too few owners of the keys replied")
         if let full = run.space.refused.first {
             context.metrics.overloaded += 1
             code = .overloaded

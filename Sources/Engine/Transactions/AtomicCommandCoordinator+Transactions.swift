@@ -43,7 +43,8 @@ extension AtomicCommandCoordinator {
             guard !run.followsFailure || context.now.instant < run.deadline else {
                 return finishTransaction(id, .failure(Self.queueTimeout), &context, &replica)
             }
-            transactions[id]?.deadline = context.now.instant + context.timeouts.operation
+            let steps = 1 + run.weight / RunningTransaction.maxStepKeys
+            transactions[id]?.deadline = context.now.instant + context.timeouts.operation * steps
         }
         refreshSpaceReports(&context)
         read(run.transaction.keys, for: id, &context, &replica)
@@ -298,9 +299,7 @@ extension AtomicCommandCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        if run.stage == .reserving, run.spaceDeadline <= context.now.instant {
-            return retryAfterConflict(id, &context, &replica)
-        }
+        if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
         guard run.pauseState != .none else { return }
         transactions[id]?.pauseState = .none
         read(run.transaction.keys, for: id, &context, &replica)

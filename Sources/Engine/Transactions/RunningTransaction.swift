@@ -124,7 +124,7 @@ struct RunningTransaction {
 extension RunningTransaction {
     /// Maximum number of keys that a transaction reads or writes at a time, and their maximum total
     /// size. Larger transactions proceed in several steps.
-    static let maxStepKeys = 4096
+    static let maxStepKeys = 2048
     static let maxStepBytes = 8 << 20
 }
 
