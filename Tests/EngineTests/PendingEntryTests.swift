@@ -82,6 +82,16 @@ struct PendingEntryTests {
         #expect(chunked.test.chunks > 0 && plain.test.chunks == 0)
     }
 
+    @Test("XPENDING in a pipeline does not see the XACK that follows it")
+    func pipelineOrder() {
+        let cluster = ThreeNodeCluster()
+        _ = cluster.call([["XGROUP", "CREATE", "s", "g", "0", "MKSTREAM"]])
+        _ = cluster.call((1...100).map { ["XADD", "s", "\($0)-1", "f", "v"] })
+        _ = cluster.call([Self.read(100, as: String(repeating: "w", count: 200))])
+        let reply = cluster.call([["XPENDING", "s", "g"], ["XACK", "s", "g", "1-1"]]).reply
+        #expect(reply.hasPrefix("*4\r\n:100\r\n") && reply.hasSuffix(":1\r\n"))
+    }
+
     @Test("a stream that has its pending entries inside the group's line is still read")
     func earlierFormat() {
         let group = #"g\t2-1\n@me\t700\n1-1\t800 3 me\n2-1\t850 1 me\n"#

@@ -43,7 +43,7 @@ enum DataCommands {
         AtomicCommand.commands.filter {
             !$0.isWrite && ["hash", "list", "set", "sortedset", "stream"].contains($0.group)
         }.map(\.name) + ["dump"]
-    ).subtracting(["hlen", "llen", "scard", "zcard", "xlen", "xpending"])
+    ).subtracting(["hlen", "llen", "scard", "zcard", "xlen"])
 
     /// Executes a single-key command. A write, or a read of a collection that may be split into
     /// separately stored chunks, runs as an atomic command (with Paxos). Any other read fetches the
