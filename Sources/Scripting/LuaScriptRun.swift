@@ -281,7 +281,10 @@ final class LuaScriptRun {
     /// Converts a table that stands for a RESP3 type, such as `{double = 1.5}`. Returns nil for any
     /// other table. Big numbers and verbatim strings become bulk strings, as in RESP2.
     private func typedReply(_ table: Int32, _ state: OpaquePointer, depth: Int) -> CommandReply? {
-        withField("double", of: table, LUA_TNUMBER, state) { .double(lua_tonumber(state, $0)) }
+        withField("double", of: table, LUA_TNUMBER, state) {
+            let number = lua_tonumber(state, $0)
+            return number.isNaN ? .text("nan") : .double(number)
+        }
             ?? withField("big_number", of: table, LUA_TSTRING, state) { .bytes(string($0, state)) }
             ?? withField("verbatim_string", of: table, LUA_TTABLE, state) {
                 withField("string", of: $0, LUA_TSTRING, state) { .bytes(string($0, state)) }

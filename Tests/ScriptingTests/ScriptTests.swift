@@ -117,6 +117,7 @@ struct ScriptTests {
         "RESP3 types and partial unpacking work as in Valkey",
         arguments: [
             ("return {double=1.5}", "$3\r\n1.5\r\n"), ("return {big_number='12'}", "$2\r\n12\r\n"),
+            ("return {double=0/0}", "$3\r\nnan\r\n"),
             ("return {map={a=1}}", "*2\r\n$1\r\na\r\n:1\r\n"),
             ("return {set={a=true}}", "*1\r\n$1\r\na\r\n"),
             ("return {verbatim_string={format='txt', string='hi'}}", "$2\r\nhi\r\n"),
