@@ -40,7 +40,7 @@ final class ModelCluster {
     /// Sends commands in one pipeline and returns their replies.
     func send(_ commands: [[String]], to node: Int = 0) throws -> [RESPValue] {
         let redis = try connection(node)
-        try redis.socket.write(Array(commands.map(RedisTestClient.command).joined()))
+        try redis.socket.write(commands.flatMap(RedisTestClient.command))
         return try commands.map { _ in try redis.reply() }
     }
 
@@ -55,7 +55,7 @@ final class ModelCluster {
     /// Runs `grepvine` against the first node, and returns its output without diagnostics.
     @discardableResult
     func tool(_ arguments: [String], exitCodes: Set<Int32> = [0]) async throws -> [String] {
-        let server = ["--server", "\(cluster.plans[0].address)"]
+        let server = ["--server", "\(cluster.plans[0].address)", "--timeout", "120s"]
         let (code, output) = try await ServerProcess.run(
             ServerProcess.binary, arguments + (arguments.contains("verify") ? [] : server),
             within: .seconds(300))
