@@ -167,10 +167,10 @@ extension Simulator {
         }
     }
 
-    /// Sends a pipeline until all of its operations succeed, and reports a violation after three
-    /// attempts.
+    /// Sends a pipeline once a second until all of its operations succeed. The attempts outlast the
+    /// ten seconds for which nodes reject writes after most clocks have been corrected.
     private func perform(_ goal: String, _ pipeline: () -> [RedisOperation]) {
-        for _ in 0..<3 {
+        for _ in 0..<20 {
             send(pipeline(), of: finalClient)
             while !finalClient.pipeline.isEmpty { run(until: now + Self.second / 100) }
             guard finalClient.hasFailed else { return }
