@@ -54,7 +54,7 @@ struct ReadinessTests {
     func twoReplicas() throws {
         let test = try Self.member(of: 3, bootEpoch: 7, replicas: 2)
         test.node.handle(.linkUp(Self.id(2)), at: test.now)
-        #expect(test.notReadyReason?.hasSuffix("partitions at quorum; missing n3") == true)
+        #expect(test.notReadyReason?.hasSuffix("partitions at QUORUM; missing n3") == true)
         test.node.handle(.linkUp(Self.id(3)), at: test.now)
         #expect(test.notReadyReason == nil)
     }

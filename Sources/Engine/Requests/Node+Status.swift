@@ -97,8 +97,9 @@ extension Node {
     /// gossip or have tried to connect in the last ten seconds; nil if there are none.
     private var secondClusterWarning: String? {
         guard let topology = context.topology else { return nil }
+        let own = context.id
         var names = context.gossip.members.filter {
-            $0.liveness == .alive && $0.metadataVersion > 0
+            $0.id != own && $0.liveness == .alive && $0.metadataVersion > 0
                 && ![NodeID.none, topology.clusterID].contains($0.metadata.clusterID)
         }.map(\.name)
         if names.isEmpty, let hello = context.lastForeignHello,
