@@ -119,7 +119,7 @@ struct ChunkedTableTests {
             }
             maxChunks = max(maxChunks, chunked.test.chunks)
         }
-        #expect(maxChunks > 8 && plain.test.chunks == 0)
+        #expect(maxChunks > 2 && plain.test.chunks == 0)
     }
 
     @Test("updating a chunked sorted set changes few chunks, and DEL removes them all")

@@ -35,7 +35,11 @@ struct ReplyEncoder {
         case .response(.atomic(.null, _)) where part.format.isNullableArray:
             output.appendNullArray(part.version)
         case .response(.atomic(let reply, _)):
-            append(DatabaseKeyPrefix.translated(reply, from: database), part.version, to: &output)
+            var nullEncoding = AtomicCommand.NullEncoding.bulkString
+            if case .readCommand(let read, _) = part.format { nullEncoding = read.nullEncoding }
+            append(
+                DatabaseKeyPrefix.translated(reply, from: database), nullEncoding: nullEncoding,
+                part.version, to: &output)
         case .response(.explanation(let explanation)):
             append(explanation, part.version, to: &output)
         case .response(.hits):

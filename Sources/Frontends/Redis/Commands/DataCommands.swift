@@ -59,14 +59,12 @@ enum DataCommands {
             isWrite
             || elementReadCommands.contains(atomicCommand.name)
                 && node.mayBeChunked(arguments[1], readBy: client.id)
-        let pendingCommand =
-            needsPaxos
-            ? PendingCommand(
-                .atomic(atomicCommand, key: 1),
-                atomicCommand.nullEncoding == .array ? .nullableArray : .commandReply,
-                requestCount: 1)
-            : PendingCommand(
-                .get, .readCommand(atomicCommand, of: Key(Array(arguments[1]))), requestCount: 1)
+        let writeFormat: ReplyFormat =
+            atomicCommand.nullEncoding == .array ? .nullableArray : .commandReply
+        let pendingCommand = PendingCommand(
+            needsPaxos ? .atomic(atomicCommand, key: 1) : .get,
+            isWrite ? writeFormat : .readCommand(atomicCommand, of: Key(Array(arguments[1]))),
+            requestCount: 1)
         client.submit(pendingCommand, arguments, node: &node, output: output)
     }
 
