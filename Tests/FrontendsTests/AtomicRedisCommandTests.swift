@@ -49,7 +49,7 @@ struct AtomicRedisCommandTests {
         #expect(client.call("GET", "b") == "+QUEUED\r\n")
         let reply = client.send(
             TestRedisClient.command(["EXEC"]) + TestRedisClient.command(["GET", "c"]))
-        #expect(reply == "*3\r\n+OK\r\n+OK\r\n$1\r\n2\r\n$1\r\n3\r\n")
+        #expect(reply + client.proceed() == "*3\r\n+OK\r\n+OK\r\n$1\r\n2\r\n$1\r\n3\r\n")
         #expect(client.call("EXEC") == "-ERR EXEC without MULTI\r\n")
         #expect(client.call("DISCARD") == "-ERR DISCARD without MULTI\r\n")
     }
