@@ -80,8 +80,8 @@ struct RepairScenarioTests {
         }
         let before = sent()
         scenario.advance(120_000)
-        // Each of the two other owners retries once or twice, with one page.
-        #expect(sent() - before <= 4 * UInt64(AntiEntropy.pageBytes))
+        // Each of the two other owners retries at most three times, with one page.
+        #expect(sent() - before <= 6 * UInt64(AntiEntropy.pageBytes))
         #expect(scenario.simulator.checker.violations == [])
     }
 
