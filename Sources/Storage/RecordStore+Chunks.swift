@@ -67,13 +67,12 @@ extension RecordStore {
     }
 
     /// Moves the chunks of an older data directory from their keys `collection#name` to internal
-    /// keys. Every owner does the same, so their digests stay equal. A chunk for which there is no
-    /// space is left for the next call.
+    /// keys. Every owner does the same, so their digests stay equal. If space runs out, the other
+    /// chunks are left for the next call.
     package mutating func migrateLegacyChunks() {
-        guard !chunkDirectory.legacy.isEmpty else { return }
-        let keys = chunkDirectory.legacy
-        chunkDirectory.legacy = []
-        for key in keys where !migrateLegacyChunk(key) { chunkDirectory.legacy.append(key) }
+        while let key = chunkDirectory.legacy.popLast() {
+            guard migrateLegacyChunk(key) else { return chunkDirectory.legacy.append(key) }
+        }
     }
 
     private mutating func migrateLegacyChunk(_ key: Key) -> Bool {
@@ -86,7 +85,8 @@ extension RecordStore {
             record.key = InternalKey.chunk(
                 Array(old[(split + 1)...]), of: Key(Array(old[..<split])))
             guard record.key.bytes.count <= Key.maxLength else { return true }
-            if case .overloaded = merge(batch: [record]) { return false }
+            let outcome = merge(batch: [record], admission: .repair, isMove: true)
+            if case .overloaded = outcome { return false }
             _ = remove(old, oldHash, ifVersion: record.version)
             return true
         }
