@@ -20,8 +20,9 @@ struct CollectionSearch {
     private var lastDecoded: (part: Int, elements: DecodedElements)?
     private var hit: DocumentHit
 
-    /// No more elements are selected after this many bytes. The hit is then too large for a frame
-    /// already, so the node truncates it and reports the result as incomplete.
+    /// No more elements are selected, and no more context is added, after this many bytes. The hit
+    /// is then too large for a frame already, so the node truncates it and reports the result as
+    /// incomplete.
     private static let maxSelectedBytes = 17 << 20
 
     init(_ reader: CollectionReader, _ task: SearchTask) {
@@ -98,14 +99,17 @@ struct CollectionSearch {
         var window = ContextWindow(selected, query, after: position)
         let isAtLimit = hit.matchingLines == matcher.maxHits(after: position)
         let lastSelected = selected.last ?? 0
+        var bytes = 0
         for (index, part) in reader.parts.enumerated() {
             guard window.overlaps(part.lines) else { continue }
             guard let decoded = decode(index, &matcher, &locator) else { return false }
             for element in decoded.elements {
                 let number = part.lines.lowerBound + element.line
                 guard window.overlaps(number..<number + 1) else { continue }
-                let lines = decoded.lines(of: element)
                 var isMatch = window.isSelected(number)
+                guard isMatch || bytes <= Self.maxSelectedBytes else { continue }
+                bytes += element.range.count + 1
+                let lines = decoded.lines(of: element)
                 // As in a string, trailing context that matches is marked but not counted.
                 if isAtLimit, number > lastSelected {
                     let isEmpty = matcher.matchingLineOffsets(in: lines).isEmpty

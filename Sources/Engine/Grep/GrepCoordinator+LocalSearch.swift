@@ -180,24 +180,28 @@ extension GrepCoordinator {
 
 extension DocumentHit {
     /// Whether the hit's encoded lines and match offsets are too large for one frame.
-    fileprivate var exceedsFrame: Bool {
+    var exceedsFrame: Bool {
         let maxSize = FrameHeader.maxFrameSize - (1 << 20)
         // The cheap estimate rules out most hits before the exact size is computed.
         return size + 8 * matches > maxSize && HitLineCodec.size(of: lines) > maxSize
     }
 
-    /// Drops trailing lines or matches until the hit fits into a frame.
-    fileprivate mutating func truncateToFrame() {
+    /// Shortens the hit until it fits into a frame. It drops trailing matching lines first, then
+    /// the context of the remaining line, then that line's last matches, and finally its end.
+    mutating func truncateToFrame() {
         while exceedsFrame {
             if matchingLines > 1 {
                 _ = keepFirst(matchingLines / 2, after: 0)
+            } else if lines.count > 1 {
+                lines = [lines.first(where: \.isMatch) ?? lines[0]]
+            } else if lines[0].matches.count > 1 {
+                lines[0].matches.removeLast(lines[0].matches.count / 2)
             } else {
-                // Only one line is left, so drop half of its match offsets.
-                for index in lines.indices {
-                    lines[index].matches.removeLast(lines[index].matches.count / 2)
-                }
-                matches = lines.reduce(0) { $0 + $1.matches.count }
+                let length = lines[0].text.count / 2
+                lines[0].text.removeSubrange(length...)
+                lines[0].matches.removeAll { $0.upperBound > length }
             }
+            matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
         }
     }
 }
