@@ -3,6 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineFrontends
 @testable import NodeTestSupport
 
 @Suite("The GREP command")
@@ -167,14 +168,43 @@ struct RESPGrepTests {
         let bytes = commands.flatMap {
             TestRedisClient.command($0.split(separator: " ").map(String.init))
         }
-        let unsplit = Self.client().send(bytes)
+        let unsplit = Self.replies(to: [bytes[...]])
         #expect(unsplit.hasPrefix("+PONG\r\n*2\r\n*2\r\n"))
         #expect(unsplit.contains("*18\r\n"))
         #expect(unsplit.hasSuffix("+PONG\r\n"))
         for split in bytes.indices {
-            let client = Self.client()
-            #expect(client.send(bytes[..<split]) + client.send(bytes[split...]) == unsplit)
+            #expect(Self.replies(to: [bytes[..<split], bytes[split...]]) == unsplit)
         }
+    }
+
+    /// Sends the parts of a pipeline to a new client, and returns all replies.
+    private static func replies(to parts: [ArraySlice<UInt8>]) -> String {
+        let client = Self.client()
+        var replies = parts.map { client.send($0) }.joined()
+        while client.unread > 0 || !client.session.isIdle { replies += client.proceed() }
+        return replies
+    }
+
+    @Test("GREP waits for the commands before it in a pipeline, and those after it wait for GREP")
+    func pipelineOrder() {
+        let commands = ["RPUSH c pin", "GREP pin FILES", "DEL c"].map {
+            TestRedisClient.command($0.split(separator: " ").map(String.init))
+        }
+        let client = Self.client()
+        let replies = client.send(commands[1] + commands[2])
+        #expect(replies.hasPrefix("*2\r\n*0\r\n") && client.unread == commands[2].count)
+        let all = Self.replies(to: [Array(commands.joined())[...]])
+        #expect(all.hasPrefix(":1\r\n*2\r\n*1\r\n$1\r\nc\r\n") && all.hasSuffix(":1\r\n"))
+    }
+
+    @Test("GREP in a MULTI block searches after the block has committed")
+    func inTransaction() {
+        let client = Self.client()
+        for command in [["MULTI"], ["GREP", "pin", "FILES"], ["SET", "c", "pin"]] {
+            _ = client.complete(command)
+        }
+        let reply = client.complete(["EXEC"])
+        #expect(reply.hasPrefix("*2\r\n*2\r\n*1\r\n$1\r\nc\r\n") && reply.hasSuffix("+OK\r\n"))
     }
 
     @Test("an oversized reply is truncated between documents and its search cancelled (W6)")

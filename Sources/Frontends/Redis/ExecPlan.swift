@@ -117,6 +117,11 @@ extension RedisConnection {
                 reply(&output) { encoder.append(replies[position], to: step, version, &$0) }
             } else if step.spec.name.hasPrefix("eval") {
                 reply(&output) { $0.appendError(ScriptingCommands.error(forCall: step.arguments)) }
+            } else if step.spec.name == "grep" {
+                Self.withArguments(step.arguments) {
+                    GrepCommands.grep(
+                        RedisCommandContext(self), isInExec: true, $0, node: &node, output: &output)
+                }
             } else {
                 Self.withArguments(step.arguments) {
                     step.spec.handler(RedisCommandContext(self), $0, &node, &output)

@@ -25,6 +25,8 @@ struct PendingCommand {
         /// Scans the keyspace of the cluster.
         case scan(KeyScan)
         case flush
+        /// Searches the values of the cluster.
+        case grep(GrepQuery, timeout: Duration?)
         /// Publishes a message to the channel, whose name gets this prefix.
         case publish(channelPrefix: [UInt8])
     }

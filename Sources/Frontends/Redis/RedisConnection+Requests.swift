@@ -66,6 +66,9 @@ extension RedisConnection {
             pendingCommand.sentCount += 1
             switch pendingCommand.requestKind {
             case .scan(let keyScan): begin(keyScan, id, node: &node)
+            case .grep(let query, let timeout):
+                queue.append(pendingCommand.format, state.version)
+                node.handle(.request(.grep(query), id, deadline: timeout), at: node.now)
             case .publish(let prefix):
                 lastPublish = id.number
                 queue.append(pendingCommand.format, state.version)
@@ -127,7 +130,7 @@ extension RedisConnection {
                     Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
                     state.writeLevel), value.count
             )
-        case .flush, .transaction, .scan, .publish: return (.flush, 0)
+        case .flush, .transaction, .scan, .grep, .publish: return (.flush, 0)
         case .get, .delete, .expire: break
         }
         let key = Key(Array(arguments[index + 1]))

@@ -125,6 +125,9 @@ package final class RedisConnection {
     /// True if the client is blocked in a command such as BLPOP.
     package var isBlocked: Bool { barrierRequest.flatMap { transactions[$0]?.blockTimeout } != nil }
 
+    /// True while later commands wait for one that may take long: a blocking command or a GREP.
+    package var isInLongCommand: Bool { isBlocked || isWaitingForBarrier && waitsForGrep }
+
     package var isIdle: Bool { queue.isEmpty && pendingCommand == nil && !coldValueWait.isWaiting }
 
     /// True if a command has started but is not fully submitted.

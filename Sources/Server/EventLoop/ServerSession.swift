@@ -187,11 +187,11 @@ final class ServerSession {
         return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
     }
 
-    /// Whether to read from the socket. Reading continues during a streaming response or a blocking
-    /// command, so that a disconnect is detected.
+    /// Whether to read from the socket. Reading continues during a streaming response, a GREP or a
+    /// blocking command, so that a disconnect is detected.
     var shouldReadSocket: Bool {
         if wantsInput || lingeringSince != nil { return true }
-        let isLongRunning = http?.isStreaming ?? resp?.isBlocked ?? false
+        let isLongRunning = http?.isStreaming ?? resp?.isInLongCommand ?? false
         return isLongRunning && connection.input.count < Self.maxInputWhileBlocked
     }
 

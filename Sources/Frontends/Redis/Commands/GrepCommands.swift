@@ -14,14 +14,24 @@ enum GrepCommands {
         ) { grep($0, $1, node: &$2, output: &$3) }
     ]
 
-    private static func grep(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
-        output: inout IOBuffer
+    /// Starts a search once the client's earlier commands have completed; later ones wait for it.
+    ///
+    /// - Parameter isInExec: Whether EXEC runs the command. Its transaction has committed by then,
+    ///   and the search starts at once.
+    static func grep(
+        _ client: RedisCommandContext, isInExec: Bool = false, _ arguments: RESPArguments,
+        node: inout Node, output: inout IOBuffer
     ) {
         do throws(GrepOptionError) {
             var grep = try GrepRequestBuilder(command: arguments)
             try grep.restrict(toDatabase: client.state.database)
             let buffer = GrepReplyBuffer(grep.query, started: node.now.instant)
+            guard isInExec else {
+                let command = PendingCommand(
+                    .grep(grep.query, timeout: grep.timeout), .grep(buffer), requestCount: 1,
+                    isBarrier: true)
+                return client.submit(command, arguments, node: &node, output: output)
+            }
             let request = client.reserveReply(.grep(buffer))
             node.handle(.request(.grep(grep.query), request, deadline: grep.timeout), at: node.now)
         } catch {
