@@ -70,9 +70,11 @@ struct GrepPrinterTests {
                 == Ripgrep.run(["--no-mmap", "^foo"], over: documents).bytes)
     }
 
-    @Test("a matching element with a NUL byte is replaced by the notice of a binary match")
-    func binaryElement() throws {
-        let (values, arguments) = try ToolRun.values("grep", ["-N", "foo"])
+    @Test(
+        "a matching element with a NUL byte is replaced by the notice of a binary match",
+        arguments: [["-N"], ["-N", "-C", "1"]])
+    func binaryElement(flags: [String]) throws {
+        let (values, arguments) = try ToolRun.values("grep", flags + ["foo"])
         let request = try GrepCommandOptions(
             values, arguments: arguments, console: ToolRun.console())
         let lines = ["a\0foo", "foo"].enumerated().map {

@@ -74,7 +74,10 @@ struct GrepPrinter {
         to bytes: inout [UInt8]
     ) {
         let hit = style.hidesBinaryLines ? hit.withoutBinaryLines : hit
-        if isFirst, !hit.lines.isEmpty { printPrelude(hit.key, to: &bytes) }
+        if isFirst, let first = hit.lines.first {
+            printPrelude(hit.key, to: &bytes)
+            document.nextLine = first.number
+        }
         for line in hit.lines {
             if style.hasContext, line.number != document.nextLine {
                 printGroupSeparator(to: &bytes)
