@@ -162,6 +162,17 @@ struct ClusterViewTests {
         #expect(!cluster.client.call("GET", "foo").hasPrefix("-MOVED"))
     }
 
+    @Test(
+        "a command whose keys have no fixed position is redirected too",
+        arguments: [
+            ["EVAL", "return 1", "1", "foo"], ["XREAD", "STREAMS", "foo", "{foo}2", "0", "0"],
+            ["LMPOP", "1", "foo", "LEFT"], ["ZUNION", "2", "foo", "{foo}2"],
+        ])
+    func movableKeys(_ command: [String]) {
+        let reply = ClusterModeFixture().client.send(TestRedisClient.command(command))
+        #expect(reply == "-MOVED 12182 10.0.0.3:7003\r\n")
+    }
+
     @Test("a returning member is no master until it reports that it is in sync")
     func returning() throws {
         let cluster = ClusterModeFixture()

@@ -47,13 +47,19 @@ enum ClusterCommands {
     static func redirection(
         _ spec: RESPCommandSpec, _ arguments: RESPArguments, _ node: borrowing Node
     ) -> String? {
-        guard node.context.configuration.respMode == .cluster, spec.keys.first > 0,
+        guard node.context.configuration.respMode == .cluster,
             let topology = node.context.topology
         else { return nil }
-        let slots = spec.keys.fixed(in: arguments.count).map { Slot(of: arguments[$0].bytes) }
+        let hasFixedKeys = spec.keys.first > 0
+        let positions =
+            hasFixedKeys
+            ? Array(spec.keys.fixed(in: arguments.count))
+            : spec.keys.all(in: arguments.count) { Array(arguments[$0]) }
+        let slots = positions.map { Slot(of: arguments[$0].bytes) }
         guard let slot = slots.first else { return nil }
         guard slots.allSatisfy({ $0 == slot }) else {
-            return "CROSSSLOT Keys in request don't hash to the same slot"
+            // Commands such as EVAL and XREAD have no single master then, so any node runs them.
+            return hasFixedKeys ? "CROSSSLOT Keys in request don't hash to the same slot" : nil
         }
         // If no owner is reachable, the command runs on this node, which reports the failure.
         guard let target = node.context.redirectionTarget(for: slot.partition, node.replica),
