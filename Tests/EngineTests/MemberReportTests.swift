@@ -67,6 +67,21 @@ struct MemberSettingsTests {
         }
     }
 
+    @Test("nodes that may not evict reject a transaction for which they have no memory")
+    func transactionWithoutEviction() {
+        let cluster = Self.cluster { index, node in
+            node.limits.eviction = index == 2 ? .noeviction : .s3fifo
+            node.limits.maxMemory = 1 << 20
+        }
+        let value = String(repeating: "x", count: 10_000)
+        let replies = (0..<60).map {
+            cluster.call([["MSET", "a\($0)", value, "b\($0)", value]]).reply
+        }
+        #expect(replies.first == "+OK\r\n")
+        #expect(replies.last?.hasPrefix("-OOM") == true)
+        #expect(replies.last?.contains("nothing was written") == true)
+    }
+
     @Test("a proposer with a low value limit does not reject the other members' commands")
     func valueSize() {
         let cluster = Self.cluster { index, node in

@@ -103,7 +103,9 @@ extension LocalReplica {
         // The disk is full.
         if store.isShortOfSpace, !store.isFull { return 0 }
         guard let capacity = store.maxUsedBytes else { return .max }
-        let makesRoom = context.limits.eviction == .s3fifo || isPersistent && !store.isFull
+        // Eviction is suspended while the members' settings differ.
+        let evicts = context.limits.eviction == .s3fifo && store.evictionMode == .evicting
+        let makesRoom = evicts || isPersistent && !store.isFull
         return makesRoom ? capacity : max(0, capacity - store.usedBytes)
     }
 }
