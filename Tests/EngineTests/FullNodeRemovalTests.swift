@@ -114,6 +114,27 @@ struct FullNodeRemovalTests {
         #expect(reply.hasPrefix("-OOM") && reply.contains(Self.element("1")))
     }
 
+    @Test(
+        "a transaction needs log space for two copies of its keys, unless it removes little",
+        arguments: [
+            (100_000, WriteAdmission.ordinary, 500_000, true), (100_000, .ordinary, 300_000, false),
+            (100_000, .removal, 300_000, false), (100, .ordinary, 0, false),
+            (100, .removal, 0, true),
+        ])
+    func logSpace(valueSize: Int, admission: WriteAdmission, freeLog: Int, isGranted: Bool) {
+        let test = ThreeNodeCluster().nodes[0]
+        let value = [UInt8](repeating: 0, count: valueSize)
+        let records = ["a", "b"].map {
+            Record(key: Key($0), version: .zero, contentType: .bytes, value: value)
+        }
+        let claim = SpaceClaim(records, replacing: [:], admission, test.node.context)
+        let (id, now) = (test.node.id, test.now.instant)
+        var reservations = SpaceReservations()
+        reservations.record(free: ReplicaSpace(memory: .max, log: freeLog), of: id, now: now)
+        let granted = reservations.reserve(claim.need(on: id), on: id, isCurrent: true, now: now)
+        #expect(granted == isGranted)
+    }
+
     @Test("a write that is rejected at the memory limit raises no keyspace event")
     func noEvent() {
         let nodes = FullNodes(count: 1, type: "list", elements: 1)

@@ -331,7 +331,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 SubscribersMessage(.patterns).encoded(),
             ]
         ) { SubscribersMessage(decoding: $0)?.encoded() },
-        MessageKind(name: "spaceReply", samples: [SpaceReplyMessage(freeBytes: 7).encoded()]) {
+        MessageKind(
+            name: "spaceReply",
+            samples: [SpaceReplyMessage(free: ReplicaSpace(memory: 7, log: 9)).encoded()]
+        ) {
             SpaceReplyMessage(decoding: $0)?.encoded()
         },
         MessageKind(

@@ -62,14 +62,11 @@ extension AtomicCommandCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         let now = context.now.instant
-        var claim = SpaceClaim(run.records, replacing: run.sizes, context)
-        spaceReservations.record(freeBytes: replica.freeBytes(context), of: context.id, now: now)
-        for (owner, bytes) in claim.growth.sorted(by: { $0.key < $1.key })
-        where context.isReachable(owner) {
-            let isLocal = owner == context.id
-            if bytes <= 0
-                || spaceReservations.reserve(bytes, on: owner, isCurrent: isLocal, now: now)
-            {
+        var claim = SpaceClaim(run.records, replacing: run.sizes, run.admission, context)
+        spaceReservations.record(free: replica.freeSpace(context), of: context.id, now: now)
+        for owner in claim.growth.keys.sorted() where context.isReachable(owner) {
+            let (isLocal, need) = (owner == context.id, claim.need(on: owner))
+            if spaceReservations.reserve(need, on: owner, isCurrent: isLocal, now: now) {
                 claim.granted.append(owner)
             } else if isLocal {
                 claim.refused.append(owner)
@@ -100,18 +97,16 @@ extension AtomicCommandCoordinator {
         continueReserving(id, &context, &replica)
     }
 
-    /// Handles a node's report of its free memory. The transaction `id` may be waiting for it.
-    mutating func handleFreeBytes(
-        _ freeBytes: Int, of owner: NodeID, for id: UInt64, _ context: inout NodeContext,
+    /// Handles a node's report of its free space. The transaction `id` may be waiting for it.
+    mutating func handleFreeSpace(
+        _ free: ReplicaSpace, of owner: NodeID, for id: UInt64, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         let now = context.now.instant
-        spaceReservations.record(freeBytes: freeBytes, of: owner, now: now)
-        guard var claim = transactions[id]?.space, claim.pending.contains(owner),
-            let bytes = claim.growth[owner]
-        else { return }
+        spaceReservations.record(free: free, of: owner, now: now)
+        guard var claim = transactions[id]?.space, claim.pending.contains(owner) else { return }
         claim.pending.removeAll { $0 == owner }
-        if spaceReservations.reserve(bytes, on: owner, isCurrent: true, now: now) {
+        if spaceReservations.reserve(claim.need(on: owner), on: owner, isCurrent: true, now: now) {
             claim.granted.append(owner)
         } else {
             claim.refused.append(owner)

@@ -2,16 +2,30 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// A coordinator's account of the memory that its transactions may use on each node (design
-/// decision 0064). A replica accepts a reserved write even if it has become full since.
+/// An amount of memory and of space in the write-ahead log, in bytes.
+struct ReplicaSpace: Equatable {
+    var memory = 0
+    var log = 0
+
+    static func += (left: inout ReplicaSpace, right: ReplicaSpace) {
+        (left.memory, left.log) = (left.memory + right.memory, left.log + right.log)
+    }
+
+    static func -= (left: inout ReplicaSpace, right: ReplicaSpace) {
+        (left.memory, left.log) = (left.memory - right.memory, left.log - right.log)
+    }
+}
+
+/// A coordinator's account of the space that its transactions may use on each node (design decision
+/// 0064). A replica accepts a reserved write even if it has become full since.
 struct SpaceReservations {
     private struct Account {
         /// The node's latest report, less what transactions have written since.
-        var freeBytes = 0
+        var free = ReplicaSpace()
         var reportedAt: Instant?
         var queriedAt: Instant?
-        /// The growth of the transactions in flight.
-        var reservedBytes = 0
+        /// What the transactions in flight need.
+        var reserved = ReplicaSpace()
     }
 
     /// How long a report is used, and how often it is renewed while transactions run.
@@ -20,8 +34,8 @@ struct SpaceReservations {
 
     private var accounts: [NodeID: Account] = [:]
 
-    mutating func record(freeBytes: Int, of node: NodeID, now: Instant) {
-        accounts[node, default: Account()].freeBytes = freeBytes
+    mutating func record(free: ReplicaSpace, of node: NodeID, now: Instant) {
+        accounts[node, default: Account()].free = free
         accounts[node]?.reportedAt = now
     }
 
@@ -32,43 +46,63 @@ struct SpaceReservations {
         return true
     }
 
-    /// Reserves memory on a node if its report allows that.
+    /// Reserves space on a node if its report allows that.
     ///
     /// - Parameter isCurrent: Whether the node reported just now. An earlier report is trusted for
-    ///   only a quarter of the free memory.
-    mutating func reserve(_ bytes: Int, on node: NodeID, isCurrent: Bool, now: Instant) -> Bool {
+    ///   only a quarter of the free space.
+    mutating func reserve(_ need: ReplicaSpace, on node: NodeID, isCurrent: Bool, now: Instant)
+        -> Bool
+    {
+        guard need != ReplicaSpace() else { return true }
+        let divisor = isCurrent ? 1 : 4
         guard let account = accounts[node], let reportedAt = account.reportedAt,
             now - reportedAt < Self.maxAge,
-            account.reservedBytes + bytes <= account.freeBytes / (isCurrent ? 1 : 4)
+            need.memory == 0
+                || account.reserved.memory + need.memory <= account.free.memory / divisor,
+            need.log == 0 || account.reserved.log + need.log <= account.free.log / divisor
         else { return false }
-        accounts[node]?.reservedBytes += bytes
+        accounts[node]?.reserved += need
         return true
     }
 
     mutating func release(_ claim: SpaceClaim) {
         for node in claim.granted {
-            let bytes = max(0, claim.growth[node] ?? 0)
-            accounts[node]?.reservedBytes -= bytes
-            accounts[node]?.freeBytes -= bytes
+            let need = claim.need(on: node)
+            accounts[node]?.reserved -= need
+            accounts[node]?.free -= need
         }
     }
 }
 
-/// The memory that one transaction needs on the owners of the keys that it writes.
+/// The space that one transaction needs on the owners of the keys that it writes.
 struct SpaceClaim {
     /// The net growth of each owner's data in bytes, which may be negative.
     private(set) var growth: [NodeID: Int] = [:]
+    /// The most that the transaction appends to any owner's log; 0 for a small removal.
+    private var logBytes = 0
     /// The distinct sets of owners of the written keys.
     private(set) var ownerSets: [[NodeID]] = []
     var granted: [NodeID] = []
     var refused: [NodeID] = []
-    /// The owners that were asked for their free memory and have not replied.
+    /// The owners that were asked for their free space and have not replied.
     var pending: [NodeID] = []
 
     init() {}
 
     /// Creates the claim for writing `records` over values of the given sizes.
-    init(_ records: [Record], replacing sizes: [Key: Int], _ context: borrowing NodeContext) {
+    init(
+        _ records: [Record], replacing sizes: [Key: Int], _ admission: WriteAdmission,
+        _ context: borrowing NodeContext
+    ) {
+        var (keyBytes, chunkBytes) = (0, 0)
+        for record in records {
+            let bytes = Self.recordOverhead + record.key.bytes.count + record.value.count
+            if record.contentType.isChunk { chunkBytes += bytes } else { keyBytes += bytes }
+        }
+        // Everything but the chunks is written twice, because the commit record holds a copy.
+        if admission != .removal || keyBytes > Self.maxSmallRemoval {
+            logBytes = 2 * keyBytes + chunkBytes
+        }
         for record in records where !record.contentType.isChunk {
             let owners = context.topology?.owners(of: Partition(of: record.key)) ?? []
             if !ownerSets.contains(owners) { ownerSets.append(owners) }
@@ -80,6 +114,13 @@ struct SpaceClaim {
     /// Approximate bytes that a record's header and index entry take.
     private static let recordOverhead = 48
 
+    /// The size up to which a removal relies on the disk reserve without asking the owners.
+    private static let maxSmallRemoval = 128 << 10
+
+    func need(on owner: NodeID) -> ReplicaSpace {
+        ReplicaSpace(memory: max(0, growth[owner] ?? 0), log: logBytes)
+    }
+
     /// The memory that a value takes. Chunks count as part of their collection.
     static func size(of record: Record) -> Int {
         guard record.kind == .value, !record.contentType.isChunk else { return 0 }
@@ -88,7 +129,7 @@ struct SpaceClaim {
         return recordOverhead + record.key.bytes.count + bytes
     }
 
-    /// Whether enough owners of every key have the memory.
+    /// Whether enough owners of every key have the space.
     func isGranted(at level: Consistency) -> Bool {
         ownerSets.allSatisfy { owners in
             owners.count { granted.contains($0) } >= level.repliesNeeded(of: owners.count)
@@ -97,9 +138,14 @@ struct SpaceClaim {
 }
 
 extension LocalReplica {
+    /// The space that this replica has left for the writes of transactions.
+    func freeSpace(_ context: borrowing NodeContext) -> ReplicaSpace {
+        ReplicaSpace(memory: freeMemory(context), log: store.segmentLog?.freeBytes ?? .max)
+    }
+
     /// The number of bytes by which this replica's data may still grow. A store that evicts, or
     /// that can still move values to disk, makes room for as much as it can hold.
-    func freeBytes(_ context: borrowing NodeContext) -> Int {
+    private func freeMemory(_ context: borrowing NodeContext) -> Int {
         // The disk is full.
         if store.isShortOfSpace, !store.isFull { return 0 }
         guard let capacity = store.maxUsedBytes else { return .max }

@@ -1,38 +1,41 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// `spaceQuery`: requests the memory that the receiver has left for the writes of transactions.
+/// `spaceQuery`: requests the space that the receiver has left for the writes of transactions.
 struct SpaceQueryMessage: EmptyMessage {
     static let kind = PeerMessageKind.spaceQuery
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let reply = SpaceReplyMessage(freeBytes: node.replica.freeBytes(node.context))
+        let reply = SpaceReplyMessage(free: node.replica.freeSpace(node.context))
         _ = node.context.send(reply, envelope.request, to: envelope.sender)
     }
 }
 
-/// `spaceReply`: the number of bytes by which the sender's data may still grow.
+/// `spaceReply`: the number of bytes by which the sender's data and its log may still grow.
 struct SpaceReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.spaceReply
 
-    var freeBytes: Int
+    var free: ReplicaSpace
 
-    init(freeBytes: Int) { self.freeBytes = freeBytes }
+    init(free: ReplicaSpace) { self.free = free }
 
     func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 8)
-        body.write(UInt64(freeBytes))
+        var body = ByteWriter(capacity: 16)
+        body.write(UInt64(free.memory))
+        body.write(UInt64(free.log))
         return body.bytes
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 8, let bytes = Int(exactly: body.word(at: 0)) else { return nil }
-        freeBytes = bytes
+        guard body.count == 16, let memory = Int(exactly: body.word(at: 0)),
+            let log = Int(exactly: body.word(at: 8))
+        else { return nil }
+        free = ReplicaSpace(memory: memory, log: log)
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.atomicCommands.handleFreeBytes(
-            freeBytes, of: envelope.sender, for: envelope.request, &node.context, &node.replica)
+        node.atomicCommands.handleFreeSpace(
+            free, of: envelope.sender, for: envelope.request, &node.context, &node.replica)
     }
 }
 

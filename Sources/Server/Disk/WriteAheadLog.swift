@@ -126,6 +126,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         return missing > 0 && reserve.room(leaving: 0) < missing
     }
 
+    var freeBytes: Int {
+        let room = min(reserve.room(leaving: headroom), .max / 2)
+        return max(0, room + reserve.size - reserveTarget / 3)
+    }
+
     private var reserveTarget: Int { DiskReserve.targetSize(largestFile: sizes.values.max() ?? 0) }
 
     /// The bytes that new files and the reserve leave free, so that the disk thread can write a

@@ -23,6 +23,8 @@ package protocol WriteAheadLogStorage: Sendable {
     func refillReserve() -> Bool
     /// Whether so little of the reserve is left that dead records must be reclaimed now.
     var isReserveLow: Bool { get }
+    /// The bytes that can still be appended while compaction keeps the space that it needs.
+    var freeBytes: Int { get }
 }
 
 /// The behaviour of a log that has no reserve.
@@ -32,6 +34,8 @@ extension WriteAheadLogStorage {
     package func refillReserve() -> Bool { true }
 
     package var isReserveLow: Bool { false }
+
+    package var freeBytes: Int { .max }
 }
 
 /// A segment that a previous boot wrote to the log, with every record validated.
