@@ -113,8 +113,12 @@ extension RecordStore {
             rejectedMerges += 1
             return nil
         }
-        return segments.append(
-            size, mayUseReserve: admission != .ordinary && mayUseLogReserve(admission))
+        guard admission != .ordinary || source.kind == .tombstone else {
+            return segments.append(size)
+        }
+        // Deleting a missing key frees nothing, so it may use only as much as a repair.
+        let mayUseReserve = mayUseLogReserve(admission == .ordinary ? .repair : admission)
+        return segments.append(size, mayUseReserve: mayUseReserve)
     }
 
     /// Removes a key without leaving a tombstone if its record still has this version, for example

@@ -288,6 +288,15 @@ struct PersistenceTests {
         #expect(Self.put(count, 1, "value", in: &store) == .accepted)
     }
 
+    @Test("a missing key can be deleted on a full disk")
+    func missingKey() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        log.isFull = true
+        #expect(Self.put(0, 1, "value", in: &store) == .overloaded)
+        #expect(Self.put(0, 2, nil, in: &store) == .accepted)
+    }
+
     @Test("writes are rejected while the disk is full, and stored records are unaffected")
     func full() {
         let log = InMemorySegmentLog()
