@@ -58,6 +58,14 @@ struct ClusterTransactionTests {
         #expect(cluster.value(of: "b", at: 1) == "60")
     }
 
+    @Test("a delete that fails leaves its other keys as they were", arguments: ["DEL", "UNLINK"])
+    func failedDelete(name: String) {
+        let cluster = ThreeNodeCluster()
+        #expect(Self.call(["SET", "a", "kept"], in: cluster) == "+OK\r\n")
+        #expect(Self.call([name, "a", ""], in: cluster).hasPrefix("-ERR"))
+        #expect(Self.call(["GET", "a"], in: cluster) == "$4\r\nkept\r\n")
+    }
+
     @Test("a transaction with more keys than one step writes all of them")
     func manyKeys() {
         let cluster = ThreeNodeCluster()

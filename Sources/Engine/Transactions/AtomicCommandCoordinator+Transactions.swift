@@ -173,8 +173,10 @@ extension AtomicCommandCoordinator {
             return context.effects.append(.listKeys(pattern, request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
+        // A blind command that has failed leaves the placeholders, which must not be written.
+        let writesAllValues = run.isBlind && run.reply == .ok
         let changed = transactionContext.values.filter {
-            run.isBlind && $0.value != nil || run.values[$0.key] != .some($0.value)
+            writesAllValues && $0.value != nil || run.values[$0.key] != .some($0.value)
         }
         guard !changed.isEmpty else {
             if run.transaction.blockTimeout != nil, run.reply == .null {
