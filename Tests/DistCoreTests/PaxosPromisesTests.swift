@@ -77,6 +77,18 @@ struct PaxosPromisesTests {
         #expect(promises.ballot(of: Self.hash) == Self.version(5))
     }
 
+    @Test("many overdue promises are reported in portions, each promise once")
+    func overdueInPortions() {
+        var promises = PaxosPromises()
+        for number in 0..<PaxosPromises.maxOverdueKeys + 5 {
+            _ = promises.grant(
+                Self.version(5), "key", KeyHash(bits: UInt64(number)), now: Self.start)
+        }
+        let later = Self.start + .seconds(1)
+        let counts = (0..<3).map { _ in promises.overdue(since: Self.start, now: later).keys.count }
+        #expect(counts == [PaxosPromises.maxOverdueKeys, 5, 0])
+    }
+
     @Test("a transaction's intent cannot be preempted until its outcome is known")
     func transactionIntents() {
         var promises = PaxosPromises()

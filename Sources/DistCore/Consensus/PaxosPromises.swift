@@ -32,12 +32,17 @@ package struct PaxosPromises: Sendable {
 
     /// Limit on open promises, which bounds the table to a few tens of megabytes.
     private static let maxPromises = 1 << 18
+    /// Limit on the keys that `overdue` reports at once. Each of them costs a Paxos round.
+    package static let maxOverdueKeys = 1024
+    /// `overdue` leaves 100 ms between two scans for each multiple of this number of promises.
+    private static let promisesPerScanPause = 10_000
 
     private var table: [KeyHash: Promise] = [:]
     /// The highest ballot ever promised, per hash bucket of keys.
     private var highestBallots: [HybridTimestamp] = []
     /// The keys whose promise has ended, for prepares that wait. The caller removes the entries.
     package var freed: [KeyHash] = []
+    private var nextScan = Instant.start
 
     private static let bucketCount = 1 << 10
 
@@ -194,18 +199,35 @@ package struct PaxosPromises: Sendable {
 
     /// Returns the keys (ascending) and the transactions whose promises were granted or last
     /// reported at or before `time`. Reporting a promise resets its age.
+    ///
+    /// One call reports a bounded number of keys, the oldest first. A large table is not scanned
+    /// on every call, because the scans would slow down the transaction that has filled it.
     package mutating func overdue(
         since time: Instant, now: Instant
     ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
-        var keys: [Key] = []
+        guard table.count < Self.promisesPerScanPause || nextScan <= now else { return ([], []) }
+        nextScan = now + .milliseconds(100) * (table.count / Self.promisesPerScanPause)
+        var abandoned: [(since: Instant, hash: KeyHash)] = []
         var transactions: Set<CommitRecord.ID> = []
-        for (hash, promise) in table where promise.lastReported <= time {
-            table[hash]?.lastReported = now
-            if let transaction = promise.transaction {
-                transactions.insert(transaction)
-            } else {
-                keys.append(promise.key)
+        // An iterator or `indices` holds a reference, so the first change would copy the table.
+        var index = table.startIndex
+        while index != table.endIndex {
+            let since = table.values[index].lastReported
+            if since <= time {
+                if let transaction = table.values[index].transaction {
+                    transactions.insert(transaction)
+                    table.values[index].lastReported = now
+                } else {
+                    abandoned.append((since, table.keys[index]))
+                }
             }
+            table.formIndex(after: &index)
+        }
+        abandoned.sort { ($0.since, $0.hash) < ($1.since, $1.hash) }
+        var keys: [Key] = []
+        for (_, hash) in abandoned.prefix(Self.maxOverdueKeys) {
+            table[hash]?.lastReported = now
+            if let key = table[hash]?.key { keys.append(key) }
         }
         return (keys.sorted(), transactions.sorted { $0.ballot < $1.ballot })
     }
