@@ -21,7 +21,7 @@ extension AtomicCommandCoordinator {
             &replica)
         guard run.blockedKeys.isEmpty else { return }
         let blockedKeys = Set(
-            run.transaction.keys.map { key in
+            run.keys.map { key in
                 key.bytes.withUnsafeBytes {
                     replica.store.hash(of: $0, partition: Partition(of: key))
                 }

@@ -15,8 +15,8 @@ extension AtomicCommandCoordinator {
         let id = context.nextID()
         let keys = transaction.keys
         transactions[id] = RunningTransaction(
-            request: request, transaction: transaction, weight: keys.count + transaction.size >> 10,
-            isBlind: transaction.isBlind,
+            request: request, transaction: transaction, keys: keys,
+            weight: keys.count + transaction.size >> 10, isBlind: transaction.isBlind,
             deadline: duration == .seconds(Int64.max)
                 ? .distantFuture : context.now.instant + duration,
             isProbing: transaction.blockTimeout != nil)
@@ -30,7 +30,7 @@ extension AtomicCommandCoordinator {
 
     private mutating func enqueue(_ id: UInt64) {
         guard let run = transactions[id] else { return }
-        transactionQueue.add(id, keys: run.transaction.keys, weight: run.weight)
+        transactionQueue.add(id, keys: run.keys, weight: run.weight)
     }
 
     /// Starts a transaction whose turn has come. Waiting does not count towards its timeout, unless
@@ -47,7 +47,7 @@ extension AtomicCommandCoordinator {
             transactions[id]?.deadline = context.now.instant + context.timeouts.operation * steps
         }
         refreshSpaceReports(&context)
-        read(run.transaction.keys, for: id, &context, &replica)
+        read(run.keys, for: id, &context, &replica)
     }
 
     private mutating func read(
@@ -190,7 +190,7 @@ extension AtomicCommandCoordinator {
             run.reset()
             transactions[id] = run
             return context.isSoleOwner
-                ? read(run.transaction.keys, for: id, &context, &replica) : enqueue(id)
+                ? read(run.keys, for: id, &context, &replica) : enqueue(id)
         }
         run.admission = WriteAdmission(changing: run.values, to: changed)
         run.records = changed.sorted { $0.key < $1.key }.flatMap { key, value in
@@ -304,7 +304,7 @@ extension AtomicCommandCoordinator {
         if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
         guard run.pauseState != .none else { return }
         transactions[id]?.pauseState = .none
-        read(run.transaction.keys, for: id, &context, &replica)
+        read(run.keys, for: id, &context, &replica)
     }
 
     /// Cancels the transactions of a disconnected client. Transactions that have started to write

@@ -22,6 +22,8 @@ struct RunningTransaction {
 
     let request: RequestID
     var transaction: Transaction
+    /// The transaction's declared keys, which are expensive to derive from its commands.
+    let keys: [Key]
     /// The number of declared keys plus the size of the arguments in KiB.
     let weight: Int
     /// Whether the transaction replaces its keys without looking at their values, as MSET does.
