@@ -58,6 +58,23 @@ struct ClusterTransactionTests {
         #expect(cluster.value(of: "b", at: 1) == "60")
     }
 
+    @Test("a transaction commits although plain writes keep overtaking its prepares")
+    func plainWrites() {
+        let cluster = ThreeNodeCluster()
+        let writers = cluster.nodes[1...].map { TestRedisClient($0) }
+        for writer in writers { #expect(writer.call("CONSISTENCY", "ONE") == "+OK\r\n") }
+        var reply = cluster.client.call("MSET", "a", "new", "b", "new")
+        for _ in 0..<500 where reply.isEmpty {
+            for writer in writers {
+                for _ in 0..<4 { _ = writer.call("SET", "a", "plain") }
+            }
+            _ = cluster.exchange()
+            reply += cluster.client.proceed()
+            cluster.advance(.milliseconds(1))
+        }
+        #expect(reply == "+OK\r\n")
+    }
+
     @Test("a delete that fails leaves its other keys as they were", arguments: ["DEL", "UNLINK"])
     func failedDelete(name: String) {
         let cluster = ThreeNodeCluster()

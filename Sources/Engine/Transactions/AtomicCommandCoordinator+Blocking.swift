@@ -13,6 +13,7 @@ extension AtomicCommandCoordinator {
             return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
         }
         transactions[id]?.isProbing = true
+        transactions[id]?.conflicts = 0
         transactionQueue.remove(id)
         let remaining =
             run.deadline == .distantFuture ? .seconds(1) : run.deadline - context.now.instant

@@ -89,8 +89,9 @@ extension AtomicCommandCoordinator {
         }
         run.outstanding = keys.count
         if !run.isProbing {
+            let wall = context.now.wall + run.ballotLead(roundTrip: context.nearestRoundTrip)
             for key in keys where !InternalKey.contains(key.bytes) {
-                run.ballots[key] = context.clock.nextBallot(at: context.now.wall)
+                run.ballots[key] = context.clock.nextBallot(at: wall)
             }
             if run.commit == nil, let first = keys.first, let ballot = run.ballots[first] {
                 run.commit = CommitRecord.ID(
@@ -278,6 +279,7 @@ extension AtomicCommandCoordinator {
                 "timed out retrying after conflicts with concurrent writes; nothing was written"
             return finishTransaction(id, .failure(Failure(.conflict, text)), &context, &replica)
         }
+        transactions[id]?.conflicts += 1
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
         // conflict.
         let maxRoundTrips = UInt64(1) << UInt64(min(run.attempts + 1, 6))

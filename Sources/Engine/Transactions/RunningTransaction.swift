@@ -70,6 +70,8 @@ struct RunningTransaction {
     var isProbing: Bool
     /// Number of restarts, after conflicts or while blocked.
     var attempts = 0
+    /// Number of restarts after conflicts since the transaction started or last blocked.
+    var conflicts = 0
     /// Whether the transaction is paused, or has been woken early by a write to one of its keys.
     var pauseState = PauseState.none
     /// The keys on which a blocking command is waiting.
@@ -109,6 +111,13 @@ struct RunningTransaction {
     /// Whether the transaction may hold its intents for longer than replicas normally allow.
     var isLarge: Bool {
         max(weight, ballots.count + bytesRead >> 10, chunks.added.count * 16) > 256
+    }
+
+    /// How far the transaction's ballots are ahead of the wall clock. A replica rejects a ballot if
+    /// it has stored a later plain write, so without a lead, a stream of such writes on any of the
+    /// keys would starve the transaction. The limit is a small part of the tolerated clock skew.
+    func ballotLead(roundTrip: Duration) -> Duration {
+        conflicts < 2 ? .zero : min(roundTrip * (1 << min(conflicts, 6)), .milliseconds(50))
     }
 
     /// Whether a commit record is stored, so that all records will be written whatever happens.
