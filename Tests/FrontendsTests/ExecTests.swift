@@ -45,6 +45,22 @@ struct ExecTests {
         #expect(client.call("GET", "a") == "$1\r\n1\r\n")
     }
 
+    @Test(
+        "WATCH notices a block that sets a key to the value that it had",
+        arguments: ["SET a 1;INCR b", "MSET a 1 b 1"])
+    func sameValue(commands: String) {
+        let node = TestNode()
+        let (watcher, writer) = (TestRedisClient(node), TestRedisClient(node))
+        _ = writer.complete(["SET", "a", "1"])
+        _ = watcher.complete(["WATCH", "a"])
+        for command in "MULTI;\(commands);EXEC".split(separator: ";") {
+            _ = writer.complete(command.split(separator: " ").map(String.init))
+        }
+        _ = watcher.call("MULTI")
+        _ = watcher.call("SET", "c", "1")
+        #expect(watcher.complete(["EXEC"]) == "*-1\r\n")
+    }
+
     @Test("FLUSHDB in a block deletes one database, and FLUSHALL all of them")
     func flush() {
         _ = exec("SET a 0;SELECT 1;SET a 1;SELECT 2;SET a 2")

@@ -231,5 +231,9 @@ extension TransactionContext {
         for index in stride(from: 1, to: arguments.count, by: 2) {
             try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
         }
+        // Only a command that has succeeded for all keys has replaced any.
+        for index in stride(from: 1, to: arguments.count, by: 2) {
+            transaction.overwrittenKeys.insert(Key(try arguments[index]))
+        }
     }
 }

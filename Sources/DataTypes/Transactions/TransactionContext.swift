@@ -12,6 +12,9 @@ package struct TransactionContext: Sendable {
     }
 
     package private(set) var values: [Key: StoredValue?]
+    /// The keys that SET or MSET has replaced. They are written even if they had the same value
+    /// before, so that WATCH notices the write.
+    package internal(set) var overwrittenKeys: Set<Key> = []
     package private(set) var missingInput: MissingInput?
     /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
@@ -96,6 +99,7 @@ package struct TransactionContext: Sendable {
                 return Self.missingInputReply
             }
             update(Key(key), to: value)
+            if name == "set", reply == .ok { overwrittenKeys.insert(Key(key)) }
             return reply
         } catch {
             if !error.missingChunks.isEmpty {

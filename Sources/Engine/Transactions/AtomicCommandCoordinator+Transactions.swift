@@ -174,10 +174,9 @@ extension AtomicCommandCoordinator {
             return context.effects.append(.listKeys(pattern, request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
-        // A blind command that has failed leaves the placeholders, which must not be written.
-        let writesAllValues = run.isBlind && run.reply == .ok
+        let overwritten = transactionContext.overwrittenKeys
         let changed = transactionContext.values.filter {
-            writesAllValues && $0.value != nil || run.values[$0.key] != .some($0.value)
+            overwritten.contains($0.key) || run.values[$0.key] != .some($0.value)
         }
         guard !changed.isEmpty else {
             if run.transaction.blockTimeout != nil, run.reply == .null {
