@@ -61,6 +61,30 @@ struct ExecTests {
         #expect(watcher.complete(["EXEC"]) == "*-1\r\n")
     }
 
+    @Test(
+        "many commands on two collections give the same replies in a block as on their own",
+        arguments: [
+            ("RPUSH", "", "LRANGE b 0 -1"), ("SADD", "", "SCARD b"), ("HSET", "v", "HLEN b"),
+            ("ZADD", "", "ZRANGE b 0 -1"),
+        ])
+    func manyCommands(name: String, suffix: String, read: String) {
+        let reference = TestRedisClient(TestNode())
+        let padding = String(repeating: "x", count: 400)
+        // The first block creates collections that are stored in chunks, and the second edits them.
+        for numbers in [0..<560, 520..<600] {
+            var commands = numbers.map { number in
+                let (key, score) = (number % 2 == 0 ? "a" : "c", name == "ZADD" ? "\(number)" : "")
+                return "\(name) \(key) \(score) \(number)\(padding) \(suffix)"
+            }
+            commands += ["INCR a", "COPY a b REPLACE", read]
+            let replies = commands.map {
+                reference.complete($0.split(separator: " ").map(String.init))
+            }
+            let expected = "*\(commands.count) " + replies.joined().replacing("\r\n", with: " ")
+            #expect(exec(commands.joined(separator: ";")) == expected)
+        }
+    }
+
     @Test("FLUSHDB in a block deletes one database, and FLUSHALL all of them")
     func flush() {
         _ = exec("SET a 0;SELECT 1;SET a 1;SELECT 2;SET a 2")

@@ -26,7 +26,6 @@ extension AtomicCommand {
             guard context.version?.watched(hasValue: value != nil) == version else { return .null }
         }
         var collector = StoredValue.MissingChunkCollector(value)
-        value?.prepare(forCommands: arguments.count / 3)
         var replies: [CommandReply] = []
         var context = context
         var index = 2
@@ -35,6 +34,7 @@ extension AtomicCommand {
             guard count > 0, Int(clamping: count) < arguments.count - index else { throw .syntax }
             let command = AtomicCommand(try arguments.slice(index + 1, count: Int(count)))
             guard command.name != "together" else { throw .syntax }
+            value?.prepare(forCommand: replies.count, of: arguments.count / 3)
             replies.append(command.apply(inBatchTo: &value, context))
             collector.collect(from: &value)
             // Advance the time so that each command gets a different random seed.

@@ -64,6 +64,66 @@ package struct TransactionContext: Sendable {
         return reply
     }
 
+    /// Whether `perform(singleKeyCommands:)` accepts the command.
+    package static func isSingleKeyCommand(_ command: [[UInt8]]) -> Bool {
+        let name = String(decoding: command[0], as: UTF8.self).lowercased()
+        return command.count > 1 && handlers[name] == nil && AtomicCommand.isKnown(name)
+    }
+
+    /// Executes consecutive single-key commands with valid numbers of arguments. Commands on
+    /// different keys commute, so a key with many commands gets them as one batch. One at a time,
+    /// each would copy the collection, and each missing chunk would restart the transaction.
+    package mutating func perform(singleKeyCommands commands: [[[UInt8]]]) -> [CommandReply] {
+        let minBatchSize = 17
+        guard commands.count >= minBatchSize else { return commands.map { perform($0) } }
+        let positionsByKey = Dictionary(grouping: commands.indices) { commands[$0][1] }
+        var replies = [CommandReply](repeating: Self.missingInputReply, count: commands.count)
+        for (index, command) in commands.enumerated() where missingInput == nil {
+            guard let positions = positionsByKey[command[1]], positions.count >= minBatchSize else {
+                replies[index] = perform(command)
+                continue
+            }
+            guard index == positions[0] else { continue }
+            do throws(CommandFailure) {
+                let batch = try performBatch(positions.map { commands[$0] }, on: Key(command[1]))
+                for (position, reply) in zip(positions, batch) { replies[position] = reply }
+            } catch {
+                for position in positions { replies[position] = .error(error.text) }
+            }
+        }
+        return replies
+    }
+
+    private mutating func performBatch(
+        _ commands: [[[UInt8]]], on key: Key
+    ) throws(CommandFailure) -> [CommandReply] {
+        var value = try stored(key.bytes)
+        let chunks = try loadedChunks(of: value, key)
+        value?.loadedChunks = chunks
+        var collector = StoredValue.MissingChunkCollector(value)
+        var context = context.on(key)
+        var replies: [CommandReply] = []
+        for (index, arguments) in commands.enumerated() {
+            value?.prepare(forCommand: index, of: commands.count)
+            let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
+            let command = AtomicCommand([name] + arguments[2...])
+            let reply = command.apply(inBatchTo: &value, context)
+            if command.name == "set", reply == .ok { overwrittenKeys.insert(key) }
+            replies.append(reply)
+            collector.collect(from: &value)
+            context.microseconds += 1
+        }
+        guard !collector.rollBackIfNeeded(&value) else {
+            let names = value?.missingChunks ?? []
+            missingInput = .keys(names.map { InternalKey.chunk($0, of: key) })
+            return []
+        }
+        // Multi-key commands expect text or parsed elements.
+        if let edited = value, edited.isEdited { value?.bytes = edited.bytes }
+        update(key, to: value)
+        return replies
+    }
+
     /// Executes a single-key command as a step of a multi-key command, and throws its error.
     mutating func require(_ command: [[UInt8]]) throws(CommandFailure) {
         if case .error(let text) = perform(command) { throw CommandFailure(text: text) }

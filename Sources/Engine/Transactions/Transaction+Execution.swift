@@ -88,8 +88,12 @@ extension Transaction {
                 return perform(command, in: &transactionContext, engine, assume)
             case .commands(let commands):
                 var replies: [CommandReply] = []
-                for command in commands {
-                    replies.append(perform(command, in: &transactionContext, engine, assume))
+                while replies.count < commands.count {
+                    let rest = commands[replies.count...]
+                    let batch = Array(rest.prefix(while: TransactionContext.isSingleKeyCommand))
+                    replies += transactionContext.perform(singleKeyCommands: batch)
+                    guard let next = rest.dropFirst(batch.count).first else { break }
+                    replies.append(perform(next, in: &transactionContext, engine, assume))
                 }
                 return .array(replies)
             case .script(let text, let keys, let arguments):
