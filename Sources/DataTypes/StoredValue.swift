@@ -143,12 +143,6 @@ package struct StoredValue: Sendable {
         }
     }
 
-    /// Chooses the representation before command `index` of a batch. It chooses again every 256
-    /// commands, because a long batch can create the collection and make it large.
-    mutating func prepare(forCommand index: Int, of count: Int) {
-        if index.isMultiple(of: 256) { prepare(forCommands: count - index) }
-    }
-
     /// The collection size in bytes above which a batch of commands records its changes in an
     /// `CollectionEditOverlay` overlay. Smaller collections are read in microseconds.
     private static let editThreshold = 16 << 10

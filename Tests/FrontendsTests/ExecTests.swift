@@ -71,12 +71,12 @@ struct ExecTests {
         let reference = TestRedisClient(TestNode())
         let padding = String(repeating: "x", count: 400)
         // The first block creates collections that are stored in chunks, and the second edits them.
-        for numbers in [0..<560, 520..<600] {
+        for numbers in [0..<560, 520..<760] {
             var commands = numbers.map { number in
                 let (key, score) = (number % 2 == 0 ? "a" : "c", name == "ZADD" ? "\(number)" : "")
                 return "\(name) \(key) \(score) \(number)\(padding) \(suffix)"
             }
-            commands += ["INCR a", "COPY a b REPLACE", read]
+            commands += ["COPY a b REPLACE", "INCR a", read]
             let replies = commands.map {
                 reference.complete($0.split(separator: " ").map(String.init))
             }

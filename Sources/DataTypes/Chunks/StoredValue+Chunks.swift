@@ -57,7 +57,13 @@ extension StoredValue {
     func updated(_ table: ChunkedTable, _ loadedChunks: inout LoadedChunks) -> StoredValue? {
         let chunkCount =
             table.type == .sortedSet ? table.byScore.chunks.count : table.byName.chunks.count
-        guard chunkCount < 2 else { return StoredValue(.table(table), contentType, expiry: expiry) }
+        guard chunkCount < 2 else {
+            // A long batch with ascending scores fills one chunk, which every command would copy.
+            var table = table
+            table.byScore.split(
+                to: max(16 << 10, ChunkedTable.targetChunkSize(of: table.byScore.bytes)))
+            return StoredValue(.table(table), contentType, expiry: expiry)
+        }
         let text = table.reassembledText(&loadedChunks)
         return text.isEmpty ? nil : StoredValue(text, table.type, expiry: expiry)
     }

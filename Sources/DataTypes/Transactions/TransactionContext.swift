@@ -100,20 +100,11 @@ package struct TransactionContext: Sendable {
         var value = try stored(key.bytes)
         let chunks = try loadedChunks(of: value, key)
         value?.loadedChunks = chunks
-        var collector = StoredValue.MissingChunkCollector(value)
-        var context = context.on(key)
-        var replies: [CommandReply] = []
-        for (index, arguments) in commands.enumerated() {
-            value?.prepare(forCommand: index, of: commands.count)
+        let batch = commands.map { arguments in
             let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
-            let command = AtomicCommand([name] + arguments[2...])
-            let reply = command.apply(inBatchTo: &value, context)
-            if command.name == "set", reply == .ok { overwrittenKeys.insert(key) }
-            replies.append(reply)
-            collector.collect(from: &value)
-            context.microseconds += 1
+            return AtomicCommand([name] + arguments[2...])
         }
-        guard !collector.rollBackIfNeeded(&value) else {
+        guard let replies = AtomicCommand.applyAll(batch, to: &value, context.on(key)) else {
             let names = value?.missingChunks ?? []
             missingInput = .keys(names.map { InternalKey.chunk($0, of: key) })
             return []
@@ -121,6 +112,9 @@ package struct TransactionContext: Sendable {
         // Multi-key commands expect text or parsed elements.
         if let edited = value, edited.isEdited { value?.bytes = edited.bytes }
         update(key, to: value)
+        if zip(batch, replies).contains(where: { $0.name == "set" && $1 == .ok }) {
+            overwrittenKeys.insert(key)
+        }
         return replies
     }
 
