@@ -112,6 +112,21 @@ struct ClusterTransactionTests {
             ["a", "b", "c"].map { cluster.value(of: $0, at: 2)?.utf8.count } == [size, size, size])
     }
 
+    @Test("a transaction that has loaded many chunks is given more time, also when it is retried")
+    func manyChunks() throws {
+        let cluster = ThreeNodeCluster()
+        let fields = (0..<300).flatMap { ["f\($0)", String(repeating: "x", count: 1000)] }
+        #expect(Self.call(["HSET", "h"] + fields, in: cluster) == ":300\r\n")
+        func large() -> RunningTransaction? {
+            cluster.nodes[0].node.atomicCommands.transactions.values.first(where: \.isLarge)
+        }
+        _ = cluster.client.send(Self.block([["HKEYS", "h"], ["SET", "k", "v"]]))
+        try Self.step(cluster) { large() != nil }
+        var retried = large()
+        retried?.reset()
+        #expect(retried?.isLarge == true)
+    }
+
     @Test("a read waits for the transaction that has locked its key")
     func readWaits() throws {
         let cluster = ThreeNodeCluster()

@@ -82,6 +82,22 @@ struct LargeCollectionTests {
         #expect(client.complete(["LLEN", "k"]) == ":70\r\n")
     }
 
+    @Test("only a small round is taken for abandoned after a second", arguments: [1, 300])
+    func slowRound(count: Int) {
+        let cluster = ThreeNodeCluster()
+        let (proposer, replica) = (cluster.nodes[0], cluster.nodes[1])
+        let arguments = ["sadd"] + Self.elements(0..<count, size: 1000)
+        let add = QueuedCommand(
+            command: AtomicCommand(arguments.map { Array($0.utf8) }), requester: .none,
+            deadline: proposer.now.instant + .seconds(5))
+        proposer.change { $0.atomicCommands.propose(add, on: Key("k"), &$0.context, &$0.replica) }
+        proposer.node.endBatch()
+        (cluster.isolated, cluster.delayed) = ([2], (1, 0))
+        _ = cluster.exchange()
+        replica.advance(.milliseconds(1500))
+        #expect((replica.metrics.abandonedPromises > 0) == (count == 1))
+    }
+
     @Test("SMOVE and RENAMENX load only the chunks that they need")
     func loadsFewChunks() {
         // The root of a set of 20 MB in two chunks.

@@ -41,9 +41,10 @@ extension AtomicCommandCoordinator {
             command: command, key: key, requester: requester, proposer: proposer,
             deadline: deadline,
             forwardedAt: context.clock.latest)
+        // The proposer is silent while it applies a command, which takes longer for a large one.
+        let wait = context.timeouts.retry * (1 + command.size / CommandQueue.largeRoundSize)
         context.timers.add(
-            .forwardedCommand(requestID),
-            due: min(deadline, context.now.instant + context.timeouts.retry))
+            .forwardedCommand(requestID), due: min(deadline, context.now.instant + wait))
     }
 
     /// Rewrites a key with its current value in a Paxos round, which ends older promises on it. The

@@ -89,6 +89,7 @@ extension AtomicCommandCoordinator {
             batch: batch,
             ballot: needsPromise ? context.clock.nextBallot(at: context.now.wall) : nil)
         queues[key]?.round = round
+        reportLargeRound(on: key, &context)
         context.read(key, under: round.ballot, for: .atomic, until: round.deadline)
     }
 
@@ -275,6 +276,7 @@ extension AtomicCommandCoordinator {
         queues[key]?.round = nil
         queues[key]?.needsPromise = false
         queues[key]?.conflicts = 0
+        queues[key]?.chunkBytesLoaded = 0
         if queues[key]?.waiting.isEmpty ?? true {
             queues[key] = nil
         } else {
@@ -286,6 +288,9 @@ extension AtomicCommandCoordinator {
     mutating func requeueRound(_ key: Key) {
         guard let round = queues[key]?.round else { return }
         queues[key]?.round = nil
+        if !round.chunks.loaded.isEmpty {
+            queues[key]?.chunkBytesLoaded = round.chunks.loaded.values.reduce(0) { $0 + $1.count }
+        }
         queues[key]?.waiting.insert(contentsOf: round.batch, at: 0)
         ready.append(key)
     }

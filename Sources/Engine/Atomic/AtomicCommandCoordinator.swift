@@ -14,8 +14,8 @@ struct AtomicCommandCoordinator {
     var transactionQueue = TransactionQueue()
     var spaceReservations = SpaceReservations()
     var commitIDs = CommitIDPool()
-    /// The large transactions of any node that have reported progress, and are not recovered before
-    /// the deadline.
+    /// The large transactions and Paxos rounds of any node that have reported progress, and are not
+    /// recovered before the deadline.
     var activeTransactions: [CommitRecord.ID: (coordinator: NodeID, deadline: Instant)] = [:]
     /// The abandoned transactions that this node is recovering, by commit record.
     var transactionRecoveries: [CommitRecord.ID: TransactionRecovery] = [:]
@@ -149,6 +149,8 @@ struct CommandQueue {
 
     /// Maximum number of commands in one round.
     static let maxBatchSize = 256
+    /// The size in bytes of a round's commands and chunks above which it is given more time.
+    static let largeRoundSize = 256 << 10
 
     var waiting: [QueuedCommand] = []
     var round: Round?
@@ -161,6 +163,8 @@ struct CommandQueue {
     /// Number of consecutive rounds that were preempted; it determines the backoff.
     var conflicts = 0
     var isBackingOff = false
+    /// The size of the chunks that an earlier attempt of the round has loaded.
+    var chunkBytesLoaded = 0
     /// Whether a round was rejected for lack of space on the replicas.
     var wasOutOfSpace = false
 }

@@ -24,6 +24,7 @@ extension RunningTransaction {
         for key in keys {
             if InternalKey.contains(key.bytes), let chunk = replica.localValue(of: key, &context) {
                 values[key] = chunk
+                bytesRead += chunk.bytes.count
             } else {
                 remaining.append(key)
             }

@@ -41,6 +41,8 @@ struct RunningTransaction {
     /// The memory that each value takes, including its chunks.
     var sizes: [Key: Int] = [:]
     var bytesRead = 0
+    /// The most bytes that an earlier attempt has read.
+    var earlierBytesRead = 0
     /// The keys that later steps will read, and the records that they will write.
     var unread: ArraySlice<Key> = []
     var unwritten: ArraySlice<Record> = []
@@ -102,6 +104,7 @@ struct RunningTransaction {
 
     /// Forgets what an attempt has read, before the next one starts.
     mutating func reset() {
+        earlierBytesRead = max(earlierBytesRead, bytesRead)
         (stage, failure, bytesRead) = (.reading, nil, 0)
         (values, versions, sizes) = ([:], [:], [:])
         (unread, unwritten, records) = ([], [], [])
@@ -110,7 +113,8 @@ struct RunningTransaction {
 
     /// Whether the transaction may hold its intents for longer than replicas normally allow.
     var isLarge: Bool {
-        max(weight, ballots.count + bytesRead >> 10, chunks.added.count * 16) > 256
+        let bytes = max(bytesRead, earlierBytesRead)
+        return max(weight, ballots.count + bytes >> 10, chunks.added.count * 16) > 256
     }
 
     /// How far the transaction's ballots are ahead of the wall clock. A replica rejects a ballot if

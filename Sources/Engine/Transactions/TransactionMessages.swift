@@ -40,7 +40,7 @@ struct SpaceReplyMessage: DecodablePeerMessage, Equatable {
 }
 
 /// `transactionProgress`: the coordinator of a large transaction has begun another step, so the
-/// replicas must not take its intents for abandoned.
+/// replicas must not take its intents for abandoned. A proposer sends it for a large Paxos round.
 struct TransactionProgressMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.transactionProgress
 
