@@ -36,6 +36,7 @@ struct StreamEdgeTests {
         arguments: [
             (["XREADGROUP GROUP g c STREAMS s 0", "XPENDING s g - + 1"], ":0\r\n:2\r\n"),
             (["XREADGROUP GROUP g fresh STREAMS s 0", "XINFO CONSUMERS s g"], "fresh"),
+            (["XDEL s 1-1", "XREADGROUP GROUP g c STREAMS s 0"], "1-1\r\n*-1\r\n"),
             (["XADD s 5-1 f v", "XDEL s 5-1", "XSETID s 2-1"], "max_deleted_entry_id"),
             (["XSETID s 2-1 MAXDELETEDID 9-1"], "max_deleted_entry_id"),
             (["XGROUP CREATE e g $ MKSTREAM", "XGROUP DESTROY e g", "TYPE e"], "+stream"),

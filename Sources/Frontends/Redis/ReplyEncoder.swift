@@ -126,12 +126,16 @@ struct ReplyEncoder {
         }
     }
 
+    /// - Parameter isInStreams: Whether the reply is part of that of XREADGROUP, in which a null
+    ///   stands for the array of a deleted entry's fields.
     private func append(
-        _ commandReply: CommandReply, _ version: RESPVersion, to output: inout IOBuffer
+        _ commandReply: CommandReply, _ version: RESPVersion, isInStreams: Bool = false,
+        to output: inout IOBuffer
     ) {
         switch commandReply {
         case .ok: output.appendOK()
         case .status(let text): output.appendSimpleString(text)
+        case .null where isInStreams: output.appendNullArray(version)
         case .null: output.appendNull(version)
         case .integer(let number): output.appendInteger(number)
         case .bytes(let bytes): output.appendBulk(bytes)
@@ -152,9 +156,10 @@ struct ReplyEncoder {
             case .streams: version == .two
             default: false
             }
+        let holdsStreams = if case .streams = commandReply { true } else { isInStreams }
         for (index, reply) in commandReply.elements.enumerated() {
             if isNested, index % 2 == 0 { output.appendArrayHeader(2) }
-            append(reply, version, to: &output)
+            append(reply, version, isInStreams: holdsStreams, to: &output)
         }
     }
 
