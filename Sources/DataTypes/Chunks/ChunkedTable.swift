@@ -128,8 +128,9 @@ struct ChunkedTable: Hashable, Sendable {
         let removed = old.filter { after[$0.member] != $0.score }
         let added = new.filter { before[$0.member] != $0.score }
         var changed = self
-        changed.updateByName(removing: removed, adding: added, &loadedChunks)
+        // The chunks by score are usually not loaded yet, and a retry would discard any other work.
         changed.updateByScore(removing: removed, adding: added, &loadedChunks)
+        changed.updateByName(removing: removed, adding: added, &loadedChunks)
         if loadedChunks.missing.isEmpty { self = changed }
     }
 
@@ -159,8 +160,15 @@ struct ChunkedTable: Hashable, Sendable {
     ) {
         let changes =
             removed.map { (member: $0, isAdded: false) } + added.map { (member: $0, isAdded: true) }
-        let byChunk = Dictionary(grouping: changes.sorted { $0.member < $1.member }) {
-            byScore.index(of: $0.member)
+        var byChunk: [Int: [(member: ScoredMember, isAdded: Bool)]] = [:]
+        // The chunk of the previous member, and the lower bound of the chunk after it.
+        var (current, next): (Int, ScoredMember?) = (0, nil)
+        for change in changes.sorted(by: { $0.member < $1.member }) {
+            if next.map({ $0 <= change.member }) ?? byChunk.isEmpty {
+                current = byScore.index(of: change.member)
+                next = current + 1 < byScore.chunks.count ? byScore.lowerBound(current + 1) : nil
+            }
+            byChunk[current, default: []].append(change)
         }
         for (index, changes) in byChunk.sorted(by: { $0.key > $1.key }) {
             let old = byScore.text(index, &loadedChunks)

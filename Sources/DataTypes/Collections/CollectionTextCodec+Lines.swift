@@ -127,14 +127,44 @@ extension CollectionTextCodec {
     static func partition(
         _ lines: [UInt8], byNames names: [[UInt8]]
     ) -> (named: [UInt8], others: [UInt8]) {
-        let found = names.compactMap { line(of: $0, in: lines) }
         var (named, others, start) = ([UInt8](), [UInt8](), 0)
-        for line in found.sorted(by: { $0.lowerBound < $1.lowerBound }) {
+        for line in lineRanges(of: names, in: lines) {
             others += lines[start..<line.lowerBound]
             named += lines[line]
             start = line.upperBound
         }
         return (named, others + lines[start...])
+    }
+
+    /// The number of names above which one pass over all lines is faster than a search for each.
+    private static let maxSeparateSearches = 16
+
+    /// Returns the byte ranges of the named elements' lines in ascending order. The names are
+    /// distinct.
+    static func lineRanges(of names: [[UInt8]], in lines: [UInt8]) -> [Range<Int>] {
+        guard names.count > maxSeparateSearches else {
+            let found = names.compactMap { line(of: $0, in: lines) }
+            return found.sorted { $0.lowerBound < $1.lowerBound }
+        }
+        var (wanted, hashes) = (Set<[UInt8]>(), Set<UInt64>())
+        for name in names {
+            var escaped: [UInt8] = []
+            append(name, to: &escaped)
+            let hash = unsafe FastHash.hash(escaped.span.bytes, seed: 0)
+            hashes.insert(hash)
+            wanted.insert(escaped)
+        }
+        var found: [Range<Int>] = []
+        for line in lineRanges(in: lines) {
+            var end = line.lowerBound
+            while end < line.upperBound, lines[end] != tab, lines[end] != lineFeed { end += 1 }
+            let name = line.lowerBound..<end
+            let hash = unsafe FastHash.hash(lines.span.bytes.extracting(name), seed: 0)
+            if hashes.contains(hash), wanted.remove(Array(lines[name])) != nil {
+                found.append(line)
+            }
+        }
+        return found
     }
 
     /// Returns the byte range of the named element's line, including its line feed, or nil if there

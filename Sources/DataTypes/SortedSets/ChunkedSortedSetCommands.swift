@@ -56,10 +56,13 @@ extension AtomicCommand {
         _ context: Context
     ) -> CommandReply {
         var old: [ScoredMember] = []
-        for name in Set(names) {
-            let text = table.byName.text(
-                table.byName.index(of: NameHashSortKey(name)), &loadedChunks)
-            if let line = CollectionTextCodec.line(of: name, in: text) {
+        let byChunk = Dictionary(grouping: Set(names)) {
+            table.byName.index(of: NameHashSortKey($0))
+        }
+        for (index, names) in byChunk.sorted(by: { $0.key < $1.key }) {
+            let text = table.byName.text(index, &loadedChunks)
+            guard loadedChunks.missing.isEmpty else { continue }
+            for line in CollectionTextCodec.lineRanges(of: names, in: text) {
                 old.append(ScoredMember(CollectionTextCodec.element(text[line])))
             }
         }

@@ -20,6 +20,9 @@ extension Double {
     /// scores.
     package var shortestText: String {
         guard isFinite, magnitude > 0 else { return decimalText }
+        // Most scores are in these ranges, where an exponent is never shorter.
+        if magnitude < 1e15, let integer = Int64(exactly: self) { return String(integer) }
+        if magnitude >= 0.001, magnitude < 1000 { return description }
         let (digits, point) = parts
         let (last, exponent) = (point - digits.count, point - 1)
         let isShort = last >= 0 ? magnitude < 4e18 : last > -7 || exponent.magnitude < 4
