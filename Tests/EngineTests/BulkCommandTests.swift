@@ -1,3 +1,5 @@
+import GrepvineDistCore
+import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
@@ -5,6 +7,22 @@ import Testing
 
 @Suite("Commands on many elements of a chunked collection")
 struct BulkCommandTests {
+    @Test("the forwarding node decodes a reply with more values than a request may have")
+    func longReply() {
+        let count = MsgpackValidator.defaultLimit / 2
+        let reply = CommandReply.array(Array(repeating: .integer(1), count: count))
+        let body = ForwardCommandReplyMessage(.atomic(reply, .zero)).encoded()
+        let isDecoded = body.withUnsafeBytes { ForwardCommandReplyMessage(decoding: $0) != nil }
+        #expect(isDecoded)
+    }
+
+    @Test("a command with more arguments than a request may have is not forwarded")
+    func manyArguments() {
+        let command = AtomicCommand(Array(repeating: [120], count: MsgpackValidator.defaultLimit))
+        let fits = ForwardCommandMessage.fitsInFrame(command, on: Key("k"))
+        #expect(!fits)
+    }
+
     @Test("they give the same replies as on an unchunked collection")
     func sameReplies() {
         let plain = TestRedisClient(TestNode { $0.limits.chunkSize = 1 << 20 })

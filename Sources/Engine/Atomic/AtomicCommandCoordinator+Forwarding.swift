@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineGossip
 import GrepvineTransport
@@ -129,6 +130,15 @@ extension AtomicCommandCoordinator {
             return context.schedule(.forwardedCommand(requestID), after: Self.forwardRetryDelay)
         }
         _ = removeForwarded(requestID)
+        // The reply does not fit into a frame. A command that changes nothing can run again here.
+        if case .failure(let failure) = response, failure.code == .tooLarge,
+            !forwarded.command.mayWrite
+        {
+            let queued = QueuedCommand(
+                command: forwarded.command, requester: forwarded.requester,
+                deadline: forwarded.deadline)
+            return propose(queued, on: forwarded.key, &context, &replica)
+        }
         sendReply(forwarded.requester, response, &context, &replica)
     }
 

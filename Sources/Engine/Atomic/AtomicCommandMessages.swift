@@ -10,10 +10,13 @@ struct ForwardCommandMessage: DecodablePeerMessage {
 
     init(_ command: AtomicCommand, on key: Key) { (self.command, self.key) = (command, key) }
 
-    /// Whether the message certainly fits into a frame. A length prefix has at most 5 bytes.
+    /// Whether the message certainly fits into a frame, and has no more values than a request may
+    /// have. A length prefix has at most 5 bytes.
     static func fitsInFrame(_ command: AtomicCommand, on key: Key) -> Bool {
-        let size = command.size + key.bytes.count + 5 * (command.arguments.count + 4)
+        let values = command.arguments.count + 4
+        let size = command.size + key.bytes.count + 5 * values
         return size <= FrameHeader.maxFrameSize - FrameHeader.size
+            && values < MsgpackValidator.defaultLimit
     }
 
     func encoded() -> [UInt8] { Request.atomic(key, command).encoded() }

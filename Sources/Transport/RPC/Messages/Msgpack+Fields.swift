@@ -199,11 +199,13 @@ extension MsgpackReader {
 }
 
 /// Decodes one message from `bytes` with `read`, and throws if any input remains.
+///
+/// - Parameter limit: The maximum number of msgpack values in the message.
 func decodeMessage<Message>(
-    _ bytes: UnsafeRawBufferPointer,
+    _ bytes: UnsafeRawBufferPointer, limit: Int = MsgpackValidator.defaultLimit,
     _ read: (inout MsgpackReader) throws(MsgpackError) -> Message
 ) throws(MsgpackError) -> Message {
-    var reader = try MsgpackReader(borrowing: bytes)
+    var reader = try MsgpackReader(borrowing: bytes, limit: limit)
     let message = try read(&reader)
     try reader.finish()
     return message

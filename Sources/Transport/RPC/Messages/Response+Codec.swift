@@ -76,7 +76,9 @@ extension Response {
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
-        self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
+        // A command's reply has as many elements as fit into a frame. Each takes at least a byte.
+        let limit = max(bytes.count, MsgpackValidator.defaultLimit)
+        self = try decodeMessage(bytes, limit: limit) { (reader) throws(MsgpackError) in
             try reader.enterArray(2)
             guard let tag = Tag(rawValue: try reader.readUInt8()) else {
                 throw .invalid("a response tag")
