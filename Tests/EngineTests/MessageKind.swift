@@ -345,6 +345,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 ).encoded()
             ]
         ) { TransactionProgressMessage(decoding: $0)?.encoded() },
+        MessageKind(name: "chunksPinned", samples: [ChunksPinnedMessage(Key("list")).encoded()]) {
+            ChunksPinnedMessage(decoding: $0)?.encoded()
+        },
         MessageKind(
             name: "subscribersReply",
             samples: [SubscribersReplyMessage([[1]: 2, [3, 4]: 5]).encoded()]

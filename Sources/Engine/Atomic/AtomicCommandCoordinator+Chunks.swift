@@ -85,7 +85,15 @@ extension AtomicCommandCoordinator {
             let failure = quorumFailure.failure(naming: { context.name(of: $0) })
             return finishRound(collection, .failure(failure), &context, &replica)
         case .evicted: queues[collection]?.round?.chunks.isEvicted = true
-        case .tombstone, .expired, .absent: queues[collection]?.round?.chunks.isIncomplete = true
+        case .tombstone, .expired, .absent:
+            queues[collection]?.round?.chunks.isIncomplete = true
+            // Another node deleted the chunk before it learned of the pin. Without the pin, the
+            // reader is told to start again. The collection has lost nothing unless it lists it.
+            if pinnedChunks.unpin(name, of: collection), case .value(let root) = outcome,
+                !ChunkedList.names(in: root.value).contains(name)
+            {
+                queues[collection]?.versionWithMissingChunks = nil
+            }
         }
         guard let round = queues[collection]?.round, round.chunks.reading.isEmpty else { return }
         guard round.chunks.isIncomplete, !round.chunks.isEvicted else {
@@ -169,7 +177,7 @@ extension AtomicCommandCoordinator {
 
     /// Deletes chunks that their collection no longer references, except those that are pinned.
     func deleteChunks(_ names: [[UInt8]], of collection: Key, _ context: inout NodeContext) {
-        for name in names where !pinnedChunks.contains(name, of: collection) {
+        for name in names where !pinnedChunks.mustKeep(name, of: collection) {
             let chunk = InternalKey.chunk(name, of: collection)
             let ballot = context.clock.nextBallot(at: context.now.wall)
             context.write(Record(chunk, nil, ballot), for: .cleanup, admission: .removal)

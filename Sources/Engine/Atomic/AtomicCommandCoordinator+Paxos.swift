@@ -137,7 +137,7 @@ extension AtomicCommandCoordinator {
                 // This collection read is concurrent with the other commands of the batch, so it
                 // may see the value from before any of them ran.
                 var source = before
-                replies.append(reply(to: read, on: key, from: &source, version, context))
+                replies.append(reply(to: read, on: key, from: &source, version, &context))
                 missingChunks.collect(from: &source)
                 continue
             }

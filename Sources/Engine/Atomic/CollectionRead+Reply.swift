@@ -67,13 +67,16 @@ extension AtomicCommandCoordinator {
     mutating func reply(
         to read: CollectionPageRequest, on key: Key, from value: inout StoredValue?,
         _ version: Version,
-        _ context: borrowing NodeContext
+        _ context: inout NodeContext
     ) -> CommandReply {
         let reply = read.reply(from: &value, version: version) {
             pinnedChunks.contains($0, of: key)
         }
         if let page = CollectionPage(reply), page.next != nil, let root = page.root {
             pinnedChunks.pin(chunksOf: root.value, in: key, now: context.now.instant)
+            for member in context.topology?.members ?? [] where member.id != context.id {
+                _ = context.send(ChunksPinnedMessage(key), 0, to: member.id)
+            }
         }
         return reply
     }

@@ -137,7 +137,7 @@ extension AtomicCommandCoordinator {
     private mutating func confirmOrphans(
         _ names: [[UInt8]], of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let names = names.filter { !pinnedChunks.contains($0, of: key) }
+        let names = names.filter { !pinnedChunks.mustKeep($0, of: key) }
         guard !names.isEmpty, context.isSoleOwner || context.time.isKnown,
             context.configuration.plantedBug != .leakedChunks
         else { return }

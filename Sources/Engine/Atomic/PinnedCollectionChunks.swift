@@ -14,6 +14,24 @@ struct PinnedCollectionChunks {
     /// table.
     private var expiries: [Key: Instant] = [:]
 
+    /// The end of each pin that another node has announced, by collection key. Transactions run on
+    /// any node, and leave all chunks that they drop from these collections to the proposer.
+    private var announced: [Key: Instant] = [:]
+
+    mutating func pin(allChunksOf collection: Key, now: Instant) {
+        announced[collection] = now + Self.duration
+    }
+
+    /// Ends the pin of a chunk that no longer exists. Returns false if it had none.
+    mutating func unpin(_ name: [UInt8], of collection: Key) -> Bool {
+        expiries.removeValue(forKey: InternalKey.chunk(name, of: collection)) != nil
+    }
+
+    /// Whether a reader on any node may still need the chunk.
+    func mustKeep(_ name: [UInt8], of collection: Key) -> Bool {
+        announced[collection] != nil || contains(name, of: collection)
+    }
+
     /// Pins all chunks that the root record of a collection references.
     mutating func pin(chunksOf root: [UInt8], in collection: Key, now: Instant) {
         for name in ChunkedList.names(in: root) {
@@ -27,5 +45,27 @@ struct PinnedCollectionChunks {
 
     mutating func removeExpired(at now: Instant) {
         if !expiries.isEmpty { expiries = expiries.filter { $0.value > now } }
+        if !announced.isEmpty { announced = announced.filter { $0.value > now } }
+    }
+}
+
+/// `chunksPinned`: a client has begun to read a collection page by page. The body is its key.
+struct ChunksPinnedMessage: DecodablePeerMessage, Equatable {
+    static let kind = PeerMessageKind.chunksPinned
+
+    var collection: Key
+
+    init(_ collection: Key) { self.collection = collection }
+
+    func encoded() -> [UInt8] { collection.bytes }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        let bytes = Array(body)
+        guard Key.validationError(bytes) == nil else { return nil }
+        collection = Key(bytes)
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.atomicCommands.pinnedChunks.pin(allChunksOf: collection, now: node.context.now.instant)
     }
 }

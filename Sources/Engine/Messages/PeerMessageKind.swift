@@ -88,6 +88,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case spaceReply = 97
     /// Reports that a large transaction is making progress and needs no recovery yet.
     case transactionProgress = 98
+    /// Announces that a client is reading a collection, whose dropped chunks must be kept.
+    case chunksPinned = 99
 }
 
 extension PeerMessageKind {
@@ -151,6 +153,7 @@ extension PeerMessageKind {
         case .spaceQuery: SpaceQueryMessage.self
         case .spaceReply: SpaceReplyMessage.self
         case .transactionProgress: TransactionProgressMessage.self
+        case .chunksPinned: ChunksPinnedMessage.self
         }
     }
 
