@@ -56,7 +56,7 @@ struct ChunkedListTests {
     func sameReplies(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         let (plain, chunked) = (Self.client(chunkSize: 1 << 20), Self.client(chunkSize: 64))
-        var maxChunks = 0
+        var chunkedRounds = 0
         for number in 0..<1500 {
             // Some commands are sent as a pipeline or a transaction.
             let isTransaction = Int.random(in: 0..<12, using: &random) == 0
@@ -73,9 +73,9 @@ struct ChunkedListTests {
                 Issue.record("\(number): \(commands)\n\(expected)\n\(found)")
                 return
             }
-            maxChunks = max(maxChunks, chunked.test.chunks)
+            if chunked.test.chunks > 1 { chunkedRounds += 1 }
         }
-        #expect(maxChunks > 20 && plain.test.chunks == 0)
+        #expect(chunkedRounds > 150 && plain.test.chunks == 0)
     }
 
     @Test("the root record of a chunked list stays small and popping frees all chunks")

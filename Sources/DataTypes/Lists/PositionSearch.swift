@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
-/// The state of `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]` while it visits consecutive runs of
-/// a list's elements.
+/// The state of `LPOS key ELEMENT [RANK N] [COUNT N] [MAXLEN N]` while it visits consecutive runs
+/// of a list's elements.
 struct PositionSearch {
     let element: [UInt8]
     let isFromHead: Bool

@@ -122,8 +122,8 @@ extension Node {
     }
 
     /// Dequeues the pipelined commands that can run as one batch with `command`. On a full node,
-    /// removals are not batched with commands that would have the whole batch rejected. A command that
-    /// may have a large reply waits for its own turn in the `ReplyBudget`.
+    /// removals are not batched with commands that would have the whole batch rejected. A command
+    /// that may have a large reply waits for its own turn in the `ReplyBudget`.
     private mutating func takeCommands(
         toBatchWith command: AtomicCommand, _ key: Key, _ id: RequestID
     ) -> [(operation: AtomicCommand, id: RequestID)] {

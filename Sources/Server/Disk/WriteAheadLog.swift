@@ -111,8 +111,8 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         return reserve.grow(to: reserveTarget, leaving: headroom)
     }
 
-    /// Refills the reserve after an allocation has failed, and forgets the failure if the file would
-    /// fit now. Transactions are rejected while it is remembered, so they never retry it.
+    /// Refills the reserve after an allocation has failed, and forgets the failure if the file
+    /// would fit now. Transactions are rejected while it is remembered, so they never retry it.
     func recheckFreeSpace() {
         guard let size = allocationFailure?.size, refillReserve(),
             reserve.room(leaving: headroom) >= size

@@ -29,7 +29,7 @@ extension Simulator {
         queue.add(.wake(machine: machine.index, boot: machine.boot), at: wake)
     }
 
-    /// Writes the node's new records to its disk. Returns false if that failed and stopped the node.
+    /// Writes the node's new records to its disk. Returns false if a failure stopped the node.
     private func persist(_ machine: SimulatedMachine, _ process: SimulatedProcess) -> Bool {
         guard let wal = machine.wal else { return true }
         if wal.failsNextSync, areFaultsEnabled, process.node.hasUnpersisted,
