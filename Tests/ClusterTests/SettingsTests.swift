@@ -304,8 +304,8 @@ extension ClusterTests {
             }
         }
 
-        /// Checks that following MOVED reaches the owner of the keys that this node does not own
-        /// (about a third).
+        /// Checks that following MOVED reaches the master of the keys for which this node is not
+        /// the master (about two thirds).
         private static func checkRedirections(_ cluster: ProcessCluster) throws {
             let redis = try cluster.redis(0)
             var moved = 0
@@ -321,7 +321,7 @@ extension ClusterTests {
                 try #require(try owner.call("SET", "key\(key)", "v\(key)") == .ok)
                 moved += 1
             }
-            try #require((5...40).contains(moved), "\(moved) of 60")
+            try #require((20...57).contains(moved), "\(moved) of 60")
             let several = try redis.call("MGET", "a", "b", "c")
             try #require(several.text?.hasPrefix("CROSSSLOT") == true)
         }
