@@ -29,7 +29,11 @@ package struct StoredValue: Sendable {
 
         /// Moves the names of the chunks that the last command needed but that were not loaded from
         /// `value` into this collector.
+        ///
+        /// It also restores the loaded chunks, which a script drops. The next command would
+        /// otherwise report them as missing in every attempt.
         package mutating func collect(from value: inout StoredValue?) {
+            if let loaded = before?.loadedChunks, !loaded.isEmpty { value?.loadedChunks = loaded }
             guard let more = value?.missingChunks, !more.isEmpty else { return }
             names += more
             value?.missingChunks = []

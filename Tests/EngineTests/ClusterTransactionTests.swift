@@ -58,6 +58,24 @@ struct ClusterTransactionTests {
         #expect(cluster.value(of: "b", at: 1) == "60")
     }
 
+    @Test("a command that needs a chunk can share a Paxos round with a script")
+    func scriptBeforeChunkRead() {
+        let cluster = ThreeNodeCluster { $0.limits.chunkSize = 256 }
+        let fields = (0..<200).flatMap { ["field\($0)", "value\($0)"] }
+        #expect(Self.call(["HSET", "h"] + fields, in: cluster) == ":200\r\n")
+        // The proposer's own command occupies a round, so the others share the next one.
+        let commands = [
+            ["HSET", "h", "field0", "new"],
+            ["EVAL", "return redis.call('hlen', KEYS[1])", "1", "h"], ["HGET", "h", "field7"],
+        ]
+        let clients = [
+            TestRedisClient(cluster.nodes[1]), cluster.client, TestRedisClient(cluster.nodes[2]),
+        ]
+        let first = zip(clients, commands).map { $0.send(TestRedisClient.command($1)) }
+        let replies = zip(first, Self.finish(clients, in: cluster)).map(+)
+        #expect(replies == [":0\r\n", ":200\r\n", "$6\r\nvalue7\r\n"])
+    }
+
     @Test("a transaction commits although plain writes keep overtaking its prepares")
     func plainWrites() {
         let cluster = ThreeNodeCluster()
