@@ -48,6 +48,8 @@ struct MultiKeyCommandTests {
             ("ZUNION 3 a b c WITHSCORES", "[w 1 x 2 z 5 y 12]"), ("ZINTERCARD 2 a b", "1"),
             ("ZUNIONSTORE d 2 a b", "3"), ("ZDIFFSTORE a 2 a b", "1"), ("SINTERCARD 1 c", "2"),
             ("SINTERCARD 1 c LIMIT 1", "1"), ("ZRANGESTORE d b 0 0", "1"),
+            ("ZRANGESTORE c b 0 20 BYSCORE LIMIT -1 1;EXISTS c", "0"),
+            ("SINTERCARD 2 c a", CommandFailure.wrongType.text),
             ("ZMPOP 2 e b MAX", "[b [[y 10]]]"), ("ZMPOP 1 e MIN", "-"),
             ("ZUNION 0 a", "ERR at least 1 input key is needed for 'zunion' command"),
             ("ZUNION 9 a", "ERR syntax error"),

@@ -47,7 +47,8 @@ extension TransactionContext {
                 let command =
                     [Array("zrange".utf8)] + arguments.rest(2) + [Array("withscores".utf8)]
                 let reply = transaction.perform(command)
-                guard case .pairs(let replies) = reply else { return reply }
+                if case .error = reply { return reply }
+                let replies = reply.elements
                 var members: [ScoredMember] = []
                 for index in stride(from: 0, to: replies.count, by: 2) {
                     guard case .bytes(let member) = replies[index],
@@ -199,6 +200,10 @@ extension TransactionContext {
                 }
             }
             let sets = try scores(&transaction, keys)
+            for key in keys where name == "sintercard" {
+                let kind = try transaction.kind(of: key)
+                guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
+            }
             let others = sets.dropFirst().map { Set($0.map(\.member)) }
             let count = sets[0].count { member in
                 others.allSatisfy { $0.contains(member.member) }
