@@ -82,6 +82,11 @@ struct MultiKeyCommandTests {
         #expect(Self.replies(commands).last == "[y b x a]")
     }
 
+    @Test("SET with an expiry time in the past leaves no value for later commands")
+    func setExpired() {
+        #expect(Self.replies("SET a 1;SET a 5 PXAT 1;INCR a;TTL a") == ["OK", "OK", "1", "-1"])
+    }
+
     @Test("BITOP combines the bits of several values")
     func bits() {
         let commands =

@@ -174,7 +174,9 @@ extension AtomicCommand {
             index += 1
         }
         let old = returnsOld ? reply(try stringValue(value)) : .null
-        if isConditionMet { value = new }
+        // Later commands of the same round or transaction must not find an expired value.
+        let hasExpired = new.expiry.map { $0 <= context.now } ?? false
+        if isConditionMet { value = hasExpired ? nil : new }
         return returnsOld ? old : isConditionMet ? .ok : .null
     }
 
