@@ -16,6 +16,8 @@ package struct TransactionContext: Sendable {
     /// before, so that WATCH notices the write.
     package internal(set) var overwrittenKeys: Set<Key> = []
     package private(set) var missingInput: MissingInput?
+    /// The missing chunks of the commands that a block has skipped.
+    private var deferredChunks: Set<Key> = []
     /// The Pub/Sub messages to publish after the transaction commits.
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
@@ -49,6 +51,25 @@ package struct TransactionContext: Sendable {
         missingInput = nil
     }
 
+    /// Whether a command has lacked input, so that the transaction will run again.
+    package var isIncomplete: Bool { missingInput != nil || !deferredChunks.isEmpty }
+
+    /// Lets a block continue after a command that lacked only chunks, so that one restart loads the
+    /// chunks of all commands. The block must end with `requestDeferredChunks`.
+    package mutating func deferMissingChunks() {
+        guard case .keys(let keys)? = missingInput, !keys.isEmpty,
+            keys.allSatisfy({ InternalKey.contains($0.bytes) })
+        else { return }
+        deferredChunks.formUnion(keys)
+        missingInput = nil
+    }
+
+    /// Makes any deferred chunks the missing input. They replace other missing input, which may be
+    /// a consequence of the skipped commands.
+    package mutating func requestDeferredChunks() {
+        if !deferredChunks.isEmpty { missingInput = .keys(deferredChunks.sorted()) }
+    }
+
     /// Executes one command. A command that fails or lacks input changes no value. Once
     /// `missingInput` is set, later commands are skipped.
     package mutating func perform(_ command: [[UInt8]]) -> CommandReply {
@@ -73,12 +94,15 @@ package struct TransactionContext: Sendable {
     /// Executes consecutive single-key commands with valid numbers of arguments. Commands on
     /// different keys commute, so a key with many commands gets them as one batch. One at a time,
     /// each would copy the collection, and each missing chunk would restart the transaction.
+    /// Missing chunks are deferred, as by `deferMissingChunks`.
     package mutating func perform(singleKeyCommands commands: [[[UInt8]]]) -> [CommandReply] {
         let minBatchSize = 17
-        guard commands.count >= minBatchSize else { return commands.map { perform($0) } }
-        let positionsByKey = Dictionary(grouping: commands.indices) { commands[$0][1] }
+        let positionsByKey =
+            commands.count < minBatchSize
+            ? [:] : Dictionary(grouping: commands.indices) { commands[$0][1] }
         var replies = [CommandReply](repeating: Self.missingInputReply, count: commands.count)
         for (index, command) in commands.enumerated() where missingInput == nil {
+            defer { deferMissingChunks() }
             guard let positions = positionsByKey[command[1]], positions.count >= minBatchSize else {
                 replies[index] = perform(command)
                 continue

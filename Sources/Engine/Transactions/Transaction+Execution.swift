@@ -94,7 +94,9 @@ extension Transaction {
                     replies += transactionContext.perform(singleKeyCommands: batch)
                     guard let next = rest.dropFirst(batch.count).first else { break }
                     replies.append(perform(next, in: &transactionContext, engine, assume))
+                    transactionContext.deferMissingChunks()
                 }
+                transactionContext.requestDeferredChunks()
                 return .array(replies)
             case .script(let text, let keys, let arguments):
                 return engine?.run(
@@ -117,7 +119,7 @@ extension Transaction {
         guard let keys = Self.scriptKeys(of: command) else {
             return transactionContext.perform(command)
         }
-        guard transactionContext.missingInput == nil else { return .null }
+        guard !transactionContext.isIncomplete else { return .null }
         transactionContext.isReadOnly = Self.name(of: command) == "eval_ro"
         // The engine decides whether the script's writes are kept.
         return engine?.run(
