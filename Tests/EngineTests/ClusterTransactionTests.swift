@@ -76,6 +76,29 @@ struct ClusterTransactionTests {
         #expect(replies == [":0\r\n", ":200\r\n", "$6\r\nvalue7\r\n"])
     }
 
+    @Test("a block that WATCH aborts in a later attempt publishes nothing")
+    func abortAfterConflict() {
+        let cluster = ThreeNodeCluster()
+        let (subscriber, writer) = (
+            TestRedisClient(cluster.nodes[1]), TestRedisClient(cluster.nodes[2])
+        )
+        _ = subscriber.call("SUBSCRIBE", "c")
+        #expect(Self.call(["WATCH", "k"], in: cluster) == "+OK\r\n")
+        // The first attempt has run, and waits for the second node's number of subscribers.
+        cluster.delayed = (1, 0)
+        var reply = cluster.client.send(
+            Self.block([["SET", "k", "1"], ["PUBLISH", "c", "sent"]]))
+        _ = cluster.exchange()
+        cluster.advance(.milliseconds(2))
+        _ = writer.call("SET", "k", "2")
+        _ = cluster.exchange()
+        cluster.delayed = nil
+        let output = Self.finish([cluster.client, writer, subscriber], in: cluster)
+        reply += output[0]
+        let isPublished = (output[2] + subscriber.proceed()).contains("sent")
+        #expect(isPublished != reply.hasSuffix("*-1\r\n"))
+    }
+
     @Test("a transaction commits although plain writes keep overtaking its prepares")
     func plainWrites() {
         let cluster = ThreeNodeCluster()

@@ -109,6 +109,8 @@ struct RunningTransaction {
         (values, versions, sizes) = ([:], [:], [:])
         (unread, unwritten, records) = ([], [], [])
         chunks = TransactionChunkState()
+        // The next attempt may abort because of WATCH, and must then publish nothing.
+        messages = []
     }
 
     /// Whether the transaction may hold its intents for longer than replicas normally allow.
