@@ -93,7 +93,10 @@ struct ClusterTransactionTests {
         _ = writer.call("SET", "k", "2")
         _ = cluster.exchange()
         cluster.delayed = nil
+        let start = cluster.nodes[0].now.instant
         let output = Self.finish([cluster.client, writer, subscriber], in: cluster)
+        // The retry must not wait for the recovery of the first attempt's intent.
+        #expect(cluster.nodes[0].now.instant - start < .milliseconds(500))
         reply += output[0]
         let isPublished = (output[2] + subscriber.proceed()).contains("sent")
         #expect(isPublished != reply.hasSuffix("*-1\r\n"))

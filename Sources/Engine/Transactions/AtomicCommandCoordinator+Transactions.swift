@@ -226,7 +226,9 @@ extension AtomicCommandCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        let written = run.stage == .writing ? Set(run.records.map(\.key)) : []
+        // The only record of a transaction can be rejected, and has then released nothing.
+        let hasWritten = run.isCommitted || run.stage == .writing && run.failure == nil
+        let written = hasWritten ? Set(run.records.map(\.key)) : []
         for key in run.ballots.keys.sorted() where !written.contains(key) {
             releasePromise(run.ballots[key], on: key, &context, &replica)
         }
