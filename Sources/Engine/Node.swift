@@ -240,6 +240,8 @@ package struct Node: ~Copyable {
         case .mutate(let mutation, let level, let purpose, let deadline):
             writes.write(
                 mutation, level: level, purpose: purpose, deadline: deadline, &context, &replica)
+        case .changeExpiry(let change, let deadline):
+            atomicCommands.execute(change, until: deadline, &context, &replica)
         case .readFinished(_, .writeConflict(let id), let outcome):
             writes.handleConflictRead(outcome, of: id, &context, &replica)
         case .readFinished(let key, let purpose, let outcome):

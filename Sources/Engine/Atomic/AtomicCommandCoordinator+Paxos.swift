@@ -349,6 +349,9 @@ extension AtomicCommandCoordinator {
             handleCommitRecord(response, of: transaction, &context, &replica)
         case .orphanCheck(let collection):
             deleteOrphanChunks(collection, holding: response, &context)
+        case .expiryChange(let expiry):
+            let receipt = expiry.response(from: response, context)
+            context.reply(receipt, to: expiry.change.request)
         case .none: break
         }
     }

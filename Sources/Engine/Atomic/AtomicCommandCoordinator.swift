@@ -122,6 +122,8 @@ struct QueuedCommand {
         /// This node, which is checking whether a collection still references suspected orphan
         /// chunks.
         case orphanCheck(Key)
+        /// A client's request to change an expiry, which expects a write receipt.
+        indirect case expiryChange(AtomicExpiryChange)
         /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
         /// promise.
         case none

@@ -33,6 +33,8 @@ enum ComponentEvent {
     indirect case write(PendingWrite)
     /// Requests that a mutation be assigned a version and replicated to the owners of its key.
     indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
+    /// Requests that an expiry be changed by an atomic command.
+    indirect case changeExpiry(AtomicExpiryChange, deadline: Instant)
     /// A read requested by another component has finished.
     indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
     /// A write requested by another component, not directly by a client, has finished.

@@ -72,6 +72,8 @@ struct Mutation {
     var value: [UInt8] = []
     var versionChoice = VersionChoice.now
     var admission = WriteAdmission.ordinary
+    /// The request, if the mutation rewrites a value with a new expiry.
+    var expiryChange: ExpiryChange?
 
     /// How the version of a write is chosen.
     enum VersionChoice: Hashable {

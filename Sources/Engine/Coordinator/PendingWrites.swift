@@ -51,6 +51,8 @@ struct PendingWrite {
     var admission = WriteAdmission.ordinary
     /// The nodes on which a transaction has reserved the memory for this write.
     var reservedOn: [NodeID] = []
+    /// The request, if the write rewrites a value with a new expiry.
+    var expiryChange: ExpiryChange?
 }
 
 extension PendingWrite {

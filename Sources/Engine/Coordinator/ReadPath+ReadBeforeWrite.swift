@@ -32,7 +32,8 @@ extension ReadPath {
     }
 
     /// Rewrites the value with a new expiry, under a version immediately above the one that was
-    /// read.
+    /// read. In a cluster, two cases need an atomic command instead: a chunked collection, whose
+    /// chunks may be deleted meanwhile, and eviction, which requires a version from the clock.
     mutating func expire(
         _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, _ change: ExpiryChange,
         _ context: inout NodeContext
@@ -49,9 +50,14 @@ extension ReadPath {
                 .written(WriteReceipt(version: .zero, acks: owners, owners: owners)),
                 to: change.request)
         }
+        if !context.isSoleOwner, record.contentType.isChunked || context.limits.eviction == .s3fifo
+        {
+            let atomic = AtomicExpiryChange(change: change, key: read.key, seen: record.version)
+            return context.events.append(.changeExpiry(atomic, deadline: read.deadline))
+        }
         var mutation = Mutation(
             key: read.key, contentType: record.contentType, value: record.value,
-            versionChoice: .successorOf(record.version), admission: .removal)
+            versionChoice: .successorOf(record.version), admission: .removal, expiryChange: change)
         switch change.expiration {
         case .never: break
         case .keep: mutation.expiry = record.expiry

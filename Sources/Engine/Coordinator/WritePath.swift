@@ -57,7 +57,7 @@ struct WritePath: ~Copyable {
                 coordinator: coordinator, record: record, partition: partition,
                 ttl: hasFreshVersion ? mutation.ttl : nil, purpose: purpose, deadline: deadline,
                 startedAt: context.now.instant, hasFreshVersion: hasFreshVersion,
-                admission: mutation.admission),
+                admission: mutation.admission, expiryChange: mutation.expiryChange),
             &context, &replica)
     }
 
@@ -75,7 +75,7 @@ struct WritePath: ~Copyable {
             let version = context.clock.next(at: context.now.wall)
             return (version, version > seen ? .aboveQuorum : .localClock)
         // With eviction enabled, a version just above the one read could be rejected as no newer
-        // than an evicted record. Take a new version from the clock instead.
+        // than an evicted record. Take one from the clock; only a sole owner gets here.
         case .successorOf(let seen) where context.limits.eviction == .s3fifo:
             return self.chooseVersion(.above(seen), partition, &context, replica)
         case .successorOf(let seen):
@@ -269,6 +269,12 @@ struct WritePath: ~Copyable {
         }
         guard var write = generalPath.remove(id) else { return }
         context.metrics.timestampRetries += 1
+        // Under a higher version, the old value would replace the write that has blocked it.
+        if let change = write.expiryChange {
+            let atomic = AtomicExpiryChange(
+                change: change, key: write.key, seen: write.coordinator.version)
+            return context.events.append(.changeExpiry(atomic, deadline: write.deadline))
+        }
         let next: Version?
         if write.coordinator.versionSource == .aboveQuorum {
             // Choose a version just above the one that blocked the write (the tombstone purge

@@ -228,6 +228,11 @@ extension HistoryChecker {
         if let expiry = entry.expiry, expiry + skew < call.invokedAt {
             reportViolation(number, call, "read a value that expired at \(expiry.milliseconds)")
         }
+        // Ending an abandoned Paxos promise rewrites a value and its expiry under a new version.
+        for (index, removal) in (keys[key]?.removals ?? []).enumerated()
+        where entry.expiry != nil && removal.expiry == entry.expiry {
+            keys[key]?.removals[index].version = removal.version.map { max($0, entry.version) }
+        }
         guard call.operation.mustSeeCommitted else { return }
         if entry.version < call.committedVersion {
             reportViolation(
@@ -290,7 +295,11 @@ extension HistoryChecker {
             return discardRemoval(number, key)
         }
         setRemovalVersion(number, key, receipt.version)
-        let needed = call.operation.level.repliesNeeded(of: receipt.owners)
+        var needed = call.operation.level.repliesNeeded(of: receipt.owners)
+        // An expiry change may run as an atomic command, which waits only for a majority.
+        if case .expire = call.operation.kind {
+            needed = min(needed, Consistency.quorum.repliesNeeded(of: receipt.owners))
+        }
         if receipt.acks < needed || receipt.acks > receipt.owners {
             reportViolation(
                 number, call, "invalid ack count: \(receipt.acks) of \(receipt.owners) owners (W1)")
