@@ -13,6 +13,9 @@ public struct GrepQuery: Hashable, Sendable {
         public var inverted = false
         /// Treats a carriage return before a line feed as part of the line terminator (`--crlf`).
         public var endsLinesWithCRLF = false
+        /// Searches each partition on all reachable owners and merges their hits, so that a key is
+        /// found even if one owner has not received it yet.
+        package var searchesAllOwners = false
 
         /// Creates options with every option off.
         public init() {}

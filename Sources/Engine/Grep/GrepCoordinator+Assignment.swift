@@ -6,12 +6,13 @@ import GrepvineScan
 extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
-        _ partitions: PartitionSet, after: Key?,
+        _ partitions: PartitionSet, after: Key?, onAllOwners: Bool = false,
         attempts: FailedSearchAttempts = FailedSearchAttempts(),
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        let (assignments, missing) = assign(partitions, excluding: attempts.all, context, replica)
+        let (assignments, missing) = assign(
+            partitions, toAllOwners: onAllOwners, excluding: attempts.all, context, replica)
         if attempts.stale.isEmpty {
             streams[id]?.markMissing(missing, reason)
         } else if !missing.isEmpty {
@@ -23,8 +24,8 @@ extension GrepCoordinator {
     /// Picks a live owner for each partition, preferring responsive ones. Also returns the
     /// partitions for which no owner is left.
     func assign(
-        _ partitions: PartitionSet, excluding: [NodeID], _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ partitions: PartitionSet, toAllOwners: Bool = false, excluding: [NodeID],
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         var assignments: [NodeID: PartitionSet] = [:]
         var missing = PartitionSet()
@@ -35,7 +36,12 @@ extension GrepCoordinator {
                         ? replica.state(of: partition, context).countsForQuorum
                         : context.isReachable(owner))
             }
-            if let owner = owners.first(where: { isResponsive($0, context) }) ?? owners.first {
+            if toAllOwners, !owners.isEmpty {
+                for owner in owners {
+                    assignments[owner, default: PartitionSet()].insert(partition)
+                }
+            } else if let owner = owners.first(where: { isResponsive($0, context) }) ?? owners.first
+            {
                 assignments[owner, default: PartitionSet()].insert(partition)
             } else {
                 missing.insert(partition)

@@ -46,7 +46,9 @@ extension GrepCoordinator {
             batchDocuments: 2 * context.limits.searchBatchSize, now: context.now.instant)
         stream.pendingRequest = request
         streams[id] = stream
-        search(PartitionSet(Partition.all), after: nil, for: id, &context, replica)
+        search(
+            PartitionSet(Partition.all), after: nil, onAllOwners: query.options.searchesAllOwners,
+            for: id, &context, replica)
         scheduleTimer(id, &context)
         pump(id, &context)
     }

@@ -16,7 +16,7 @@ extension Command {
     ) { invocation in
         let directory = invocation.path
         let console = invocation.console
-        var pages = try KeyPager(invocation.values)
+        var pages = try KeyPager(invocation.values, fromAllOwners: true)
         let began = SystemClock.now().wall
         var writer = try withCommandError { () throws(DataDirectoryError) in
             try BackupWriter(directory)

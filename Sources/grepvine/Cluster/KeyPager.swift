@@ -12,8 +12,10 @@ struct KeyPager {
     /// The partitions that could not be searched for at least one page of keys, and the reasons.
     private(set) var gaps = GrepSummary()
 
-    init(_ values: ResolvedSettings) throws(CommandError) {
+    /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
+    init(_ values: ResolvedSettings, fromAllOwners: Bool = false) throws(CommandError) {
         query = GrepQuery("")
+        query.options.searchesAllOwners = fromAllOwners
         query.options.inverted = true
         query.output = .keysWithoutMatch
         query.keyPrefix = values.rawValue("prefix")?.bytes ?? []

@@ -218,15 +218,17 @@ extension MsgpackReader {
     /// change the meaning of the query.
     private mutating func readOptions() throws(MsgpackError) -> GrepQuery.Options {
         let bits = try readUInt8()
-        guard bits < 32 else { throw .invalid("known grep options") }
+        guard bits < 64 else { throw .invalid("known grep options") }
         return GrepQuery.Options(bits: bits)
     }
 }
 
 extension GrepQuery.Options {
     fileprivate var bits: UInt8 {
-        (isLiteral ? 1 : 0) | (ignoresCase ? 2 : 0) | (wholeWords ? 4 : 0) | (inverted ? 8 : 0)
+        let matching: UInt8 =
+            (isLiteral ? 1 : 0) | (ignoresCase ? 2 : 0) | (wholeWords ? 4 : 0) | (inverted ? 8 : 0)
             | (endsLinesWithCRLF ? 16 : 0)
+        return searchesAllOwners ? matching | 32 : matching
     }
 
     fileprivate init(bits: UInt8) {
@@ -236,5 +238,6 @@ extension GrepQuery.Options {
         wholeWords = bits & 4 != 0
         inverted = bits & 8 != 0
         endsLinesWithCRLF = bits & 16 != 0
+        searchesAllOwners = bits & 32 != 0
     }
 }
