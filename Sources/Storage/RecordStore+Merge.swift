@@ -90,7 +90,7 @@ extension RecordStore {
         RecordWriter.write(source, at: segments.bases.pointer(address))
         addToCounters(source, replacing: stored)
         if let slot, let stored {
-            versionHistory.insert(stored.version)
+            versionHistory.insert(versionOf: stored)
             replace(slot, stored, by: address)
         } else {
             index.insert(hash, address, segments.bases)
@@ -130,7 +130,7 @@ extension RecordStore {
         let address = RecordAddress(slot: slot.pointee)
         let record = segments.bases.record(address)
         guard record.version == version else { return false }
-        versionHistory.insert(version)
+        versionHistory.insert(versionOf: record)
         partitions[hash.tableNumber].digest.remove(key: key.bytes, version: version)
         removeFromCounters(record, hash.tableNumber)
         index.remove(slot, hash)

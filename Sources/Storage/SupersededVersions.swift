@@ -38,6 +38,13 @@ struct SupersededVersions: ~Copyable {
 
     var isEnabled: Bool { start != nil }
 
+    /// Records the version of a replaced or removed record, unless it is a chunk. A chunk has the
+    /// version of the root that is written after it, which this store may never have accepted.
+    @inline(__always)
+    mutating func insert(versionOf record: RecordView) {
+        if !record.contentType.isChunk { insert(record.version) }
+    }
+
     @inline(__always)
     mutating func insert(_ version: Version) {
         guard isEnabled else { return }

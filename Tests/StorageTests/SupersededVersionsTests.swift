@@ -9,12 +9,28 @@ struct SupersededVersionsTests {
     }
 
     private static func write(_ clock: UInt64, to store: inout RecordStore) {
-        let record = Record(key: "k", version: version(clock), value: [1]).encoded()
-        record.withUnsafeBytes { bytes in
+        merge(Record(key: "k", version: version(clock), value: [1]), into: &store)
+    }
+
+    private static func merge(_ record: Record, into store: inout RecordStore) {
+        record.encoded().withUnsafeBytes { bytes in
             guard let view = RecordView.validated(bytes, checkingCRC: false) else { return }
             let hash = store.hash(of: view.key, partition: view.partition)
             #expect(store.merge(view, hash: hash) == .accepted)
         }
+    }
+
+    @Test(
+        "a deleted chunk is no evidence that its root was stored (C1)",
+        arguments: [ContentType.chunk, .chunkByName])
+    func deletedChunk(type: ContentType) {
+        var store = RecordStore(configuration: StoreConfiguration(seed: 5))
+        store.enableVersionHistory(after: HybridTimestamp(rawValue: 10))
+        let key = InternalKey.chunk(Array("a.0".utf8), of: "k")
+        let chunk = Record(key: key, version: Self.version(20), contentType: type, value: [10])
+        Self.merge(chunk, into: &store)
+        Self.merge(.tombstone(key, Self.version(30)), into: &store)
+        #expect(store.wasStored(Self.version(20)) == false)
     }
 
     @Test("overwritten versions are remembered until the history overflows (W2)")

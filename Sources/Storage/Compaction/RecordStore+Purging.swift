@@ -86,7 +86,7 @@ extension RecordStore {
     mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
         guard let slot = index.slot(at: address, hash) else { return }
         let record = segments.bases.record(address)
-        versionHistory.insert(record.version)
+        versionHistory.insert(versionOf: record)
         partitions[hash.tableNumber].digest.remove(
             key: record.key.bytes, version: record.version)
         removeFromCounters(record, hash.tableNumber)

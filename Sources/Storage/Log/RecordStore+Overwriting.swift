@@ -19,7 +19,7 @@ extension RecordStore {
         _ slot: UnsafeMutablePointer<UInt64>, _ stored: RecordView, with source: RecordWriter.Source
     ) {
         let address = RecordAddress(slot: slot.pointee)
-        versionHistory.insert(stored.version)
+        versionHistory.insert(versionOf: stored)
         addToCounters(source, replacing: stored)
         RecordWriter.write(source, at: segments.bases.pointer(address))
         // Mark the record as accessed, so that eviction treats it as recently written.
