@@ -117,7 +117,10 @@ package struct Node: ~Copyable {
         gossipFilter = GossipFilter(
             configuration.gossipEncryption, senders: configuration.gossip.maxMembers)
         keyring.ring = configuration.keyring
-        if let persisted { replica.restore(persisted, &context) }
+        if var persisted {
+            if state.topology?.ownersPerPartition == 1 { persisted.rollBackIncompleteCollections() }
+            replica.restore(persisted, &context)
+        }
         start(with: state.topology)
     }
 

@@ -85,6 +85,7 @@ struct WriteAheadLogTests {
                     directory: directory, owner: Self.owner, policy: .always)
                 let persisted = try #require(try next.read(memory: nil) { _ in })
                 #expect(persisted.isIntact == (fault == .nothing))
+                if fault == .diskFailed { #expect(persisted.mayLackUnsyncedRecords) }
             }
         }
     }

@@ -139,10 +139,17 @@ package struct PersistedLogContents: Sendable {
     /// Whether the segments contain every acknowledged write, provided that none of them is
     /// corrupt.
     package var isIntact: Bool
+    /// Whether a sync failed or the machine stopped, so that any unsynced record may be missing
+    /// although later ones are not.
+    package var mayLackUnsyncedRecords: Bool
 
-    package init(segments: [PersistedSegment], checkpoint: Checkpoint?, isIntact: Bool) {
+    package init(
+        segments: [PersistedSegment], checkpoint: Checkpoint?, isIntact: Bool,
+        mayLackUnsyncedRecords: Bool = false
+    ) {
         self.segments = segments
         self.checkpoint = checkpoint
         self.isIntact = isIntact
+        self.mayLackUnsyncedRecords = mayLackUnsyncedRecords
     }
 }

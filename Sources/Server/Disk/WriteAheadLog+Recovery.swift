@@ -92,9 +92,11 @@ extension WriteAheadLog {
                     ]))
         }
         let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
+        let hasRebooted = checkpoint?.machineBootID != Self.machineBootID
         return PersistedLogContents(
             segments: segments, checkpoint: checkpoint,
-            isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated)
+            isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated,
+            mayLackUnsyncedRecords: !isClean && (expected == nil || hasRebooted))
     }
 
     /// Returns the serial numbers of the files that the previous boot left, or nil if they are

@@ -28,7 +28,7 @@ extension PersistedSegment {
     ///
     /// A header that the checkpoint lists as dead was synced with its whole batch, which was
     /// damaged later. The records that the batch replaced may be gone, so the rest of it is kept.
-    func addingIncompleteBatches(to dead: DeadRecordBitmap) -> DeadRecordBitmap {
+    package func addingIncompleteBatches(to dead: DeadRecordBitmap) -> DeadRecordBitmap {
         let torn = incompleteBatches.filter { !dead.contains($0.lowerBound) }
         guard !torn.isEmpty else { return dead }
         var result = DeadRecordBitmap()

@@ -61,7 +61,7 @@ package struct DeadRecordBitmap: Equatable, Sendable {
 
     package var count: Int { words.reduce(0) { $0 + $1.nonzeroBitCount } }
 
-    func contains(_ offset: Int) -> Bool {
+    package func contains(_ offset: Int) -> Bool {
         let bit = offset >> 5
         return bit >> 6 < words.count && words[bit >> 6] >> UInt64(bit & 63) & 1 == 1
     }
@@ -76,7 +76,7 @@ package struct DeadRecordBitmap: Equatable, Sendable {
 
     /// Marks the record at `offset` as dead and returns the number of bytes by which the bitmap
     /// grew.
-    mutating func insert(_ offset: Int, capacity: Int) -> Int {
+    package mutating func insert(_ offset: Int, capacity: Int) -> Int {
         let grown = words.isEmpty ? (capacity >> 11) + 1 : 0
         if grown > 0 { words = Array(repeating: 0, count: grown) }
         words[offset >> 11] |= 1 << UInt64(offset >> 5 & 63)
