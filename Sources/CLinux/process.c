@@ -16,7 +16,23 @@ int64_t grepvine_raise_descriptor_limit(void) {
     return limit.rlim_cur > INT64_MAX ? INT64_MAX : (int64_t)limit.rlim_cur;
 }
 
+static const int forwarded[] = {SIGINT, SIGTERM, SIGHUP};
+static volatile sig_atomic_t deferred_signal;
 static volatile pid_t child_pid;
+
+static void defer_signal(int signal) { deferred_signal = signal; }
+
+void grepvine_defer_signals(void) {
+    struct sigaction action, previous;
+    memset(&action, 0, sizeof action);
+    action.sa_handler = defer_signal;
+    action.sa_flags = SA_RESTART | SA_RESETHAND;
+    for (size_t index = 0; index < sizeof forwarded / sizeof *forwarded; index++)
+        if (sigaction(forwarded[index], NULL, &previous) == 0 && previous.sa_handler != SIG_IGN)
+            sigaction(forwarded[index], &action, NULL);
+}
+
+int grepvine_deferred_signal(void) { return deferred_signal; }
 
 static void forward_signal(int signal) {
     int saved_errno = errno;
@@ -25,7 +41,6 @@ static void forward_signal(int signal) {
 }
 
 int64_t grepvine_spawn_process(char *const *argv) {
-    static const int forwarded[] = {SIGINT, SIGTERM, SIGHUP};
     sigset_t default_signals, empty_mask;
     sigemptyset(&empty_mask);
     sigemptyset(&default_signals);

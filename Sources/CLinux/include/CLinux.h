@@ -124,6 +124,11 @@ void grepvine_shorten_time_slice(void);
 /// Raises the soft limit on open files to the hard limit and returns the resulting limit.
 int64_t grepvine_raise_descriptor_limit(void);
 
+/// Records the first SIGINT, SIGTERM or SIGHUP instead of ending the process, until a child is
+/// spawned. Signals that are ignored stay ignored.
+void grepvine_defer_signals(void);
+/// Returns the signal that `grepvine_defer_signals` recorded, or 0.
+int grepvine_deferred_signal(void);
 /// Spawns a child process from the null-terminated argument vector `words`, searching PATH. SIGINT,
 /// SIGTERM and SIGHUP are forwarded to the child from then on. Returns its pid, or -errno.
 int64_t grepvine_spawn_process(char *const *argv);

@@ -26,15 +26,16 @@ extension Command {
     ) { invocation in
         let values = invocation.values
         let commandLine = invocation.arguments.dropFirst().map(\.bytes)
+        let (name, ttl, wait) = (invocation.key, values.duration("lease"), values.duration("wait"))
         return try await invocation.cluster.use { client in
             do {
-                return try await client.withLease(
-                    invocation.key, ttl: values.duration("lease"),
-                    acquireTimeout: values.duration("wait")
-                ) { lease in
-                    try await ChildProcess(commandLine).run([
-                        "GREPVINE_LEASE_TOKEN": lease.token.description
-                    ])
+                return try await cancellingOnSignal {
+                    try await client.withLease(name, ttl: ttl, acquireTimeout: wait) { lease in
+                        if let code = deferredSignalExitCode() { return code }
+                        return try await ChildProcess(commandLine).run([
+                            "GREPVINE_LEASE_TOKEN": lease.token.description
+                        ])
+                    }
                 }
             } catch let failure as Failure where failure.code == .conflict {
                 invocation.console.printMessage("grepvine: \(failure.message)")
@@ -42,6 +43,31 @@ extension Command {
             }
         }
     }
+}
+
+/// Runs `body`, and cancels it if a signal arrives before there is a child process to forward the
+/// signal to. Exiting at once could leave a lease held that was just acquired.
+private func cancellingOnSignal(
+    _ body: @escaping @Sendable () async throws -> ExitCode
+) async throws -> ExitCode {
+    grepvine_defer_signals()
+    return try await withThrowingTaskGroup(of: ExitCode.self) { group in
+        group.addTask { try await body() }
+        group.addTask {
+            while true {
+                if let code = deferredSignalExitCode() { return code }
+                try await Task.sleep(for: .milliseconds(50))
+            }
+        }
+        defer { group.cancelAll() }
+        return try await group.next() ?? .negative
+    }
+}
+
+/// Returns the exit code that shells use for the deferred signal, or nil if none has arrived.
+private func deferredSignalExitCode() -> ExitCode? {
+    let number = grepvine_deferred_signal()
+    return number == 0 ? nil : ExitCode(rawValue: 128 + number)
 }
 
 /// A child process that inherits this process's terminal, open files and environment.
