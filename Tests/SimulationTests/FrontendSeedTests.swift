@@ -45,6 +45,12 @@ struct FrontendSeedTests {
         #expect(report.coverage.keys.count { $0.hasPrefix("add to a chunked") } >= 2)
     }
 
+    @Test("changes of expiry beside writers lose no element of a collection")
+    func expiryChanges() throws {
+        let report = try Self.run { $0.changesExpiries && $0.nodes >= 3 }
+        #expect(report.coverage["Redis EXPIRE"] != nil && report.coverage["Redis PERSIST"] != nil)
+    }
+
     @Test("a run without the fast path sends no reply on it")
     func withoutFastPath() throws {
         let report = try Self.run { $0.hasRedisClients && $0.nodes > 1 && !$0.allowsFastPath }

@@ -90,10 +90,12 @@ package struct SimulationPlan: Sendable {
     package private(set) var hasFailedSyncs = false
     /// Whether nodes use the fast path, as they do in four runs in five.
     package private(set) var allowsFastPath = true
+    /// Whether Redis clients change the expiry of collections at level ONE, beside the writers.
+    package private(set) var changesExpiries = false
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 2
+    package static let latestRevision = 3
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -129,6 +131,7 @@ package struct SimulationPlan: Sendable {
         operationTimeout = .milliseconds(Int64.random(in: 800...2_500, using: &random))
         retry = .milliseconds(Int64.random(in: 60...400, using: &random))
         if revision >= 2 { applyRevision2(seed: seed) }
+        if revision >= 3, hasRedisClients { applyRevision3(seed: seed) }
     }
 
     /// Adds Redis clients, clients that coordinate, full memory, failed syncs and runs without the
@@ -139,6 +142,18 @@ package struct SimulationPlan: Sendable {
         hasDirectClients = random.oneIn(3)
         if random.oneIn(4) { addRedisClients(&random) }
         hasFailedSyncs = isPersistent && isSynced && !random.oneIn(4)
+    }
+
+    /// Adds changes of expiry, and pauses from which a proposer returns before its deadline but
+    /// after the other owners have collected its chunks.
+    private mutating func applyRevision3(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 3 << 56)
+        changesExpiries = random.oneIn(2)
+        guard nodes > 1, random.oneIn(3) else { return }
+        operationTimeout = .seconds(6)
+        faultSchedules = [
+            FaultSchedule(fault: .pause, interval: .milliseconds(300), maxDuration: .seconds(6))
+        ]
     }
 
     private mutating func addRedisClients(_ random: inout SeededGenerator) {

@@ -40,6 +40,7 @@ struct RedisWorkload {
 
     let allowsEviction: Bool
     private let fillsMemory: Bool
+    private let changesExpiries: Bool
     var registers = registerKeys.map { _ in LinearizabilityChecker() }
     var collections: [RedisCollection]
     /// Logical time of the registers, advanced by every invocation and completion.
@@ -49,6 +50,7 @@ struct RedisWorkload {
         var random = SeededGenerator(seed: ~plan.seed)
         let evicts = plan.evictingMemory != nil
         (allowsEviction, fillsMemory) = (evicts, plan.fullMemory != nil)
+        changesExpiries = plan.changesExpiries
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
         }
@@ -65,6 +67,7 @@ struct RedisWorkload {
     /// Returns the operations of a random pipeline.
     mutating func pipeline(_ random: inout SeededGenerator) -> [RedisOperation] {
         if fillsMemory, random.oneIn(5) { return Self.ballast(&random) }
+        if changesExpiries, random.oneIn(5) { return changeExpiry(&random) }
         var previousCalls: [Int: Int] = [:]
         return (0..<(random.oneIn(4) ? 4 : 1)).map { _ in
             guard random.oneIn(2) else {
@@ -155,6 +158,16 @@ struct RedisWorkload {
         guard random.oneIn(2) else { return RedisOperation(["COPY", key, copy, "REPLACE"]) }
         let commands = [["DEL", copy], ["SET", copy, "a string"], ["PEXPIRE", copy, "50"]]
         return RedisOperation(random.pick(commands))
+    }
+
+    /// Returns a pipeline that sets or removes a distant expiry of a collection. At level ONE the
+    /// coordinator rewrites the value that it has read, which must not undo another write.
+    private func changeExpiry(_ random: inout SeededGenerator) -> [RedisOperation] {
+        let key = random.pick(collections.flatMap(\.keys))
+        let change = random.oneIn(3) ? ["PERSIST", key] : ["EXPIRE", key, "100000000"]
+        return [["CONSISTENCY", "ONE"], change, ["CONSISTENCY", "QUORUM"]].map {
+            RedisOperation($0)
+        }
     }
 
     mutating func flush() -> RedisOperation {
