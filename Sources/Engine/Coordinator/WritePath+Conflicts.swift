@@ -60,8 +60,14 @@ extension WritePath {
             generalPath.update(id) { $0.coordinator.receiveQuorumRead(current) }
         }
         if let step, step != .wait { return proceed(id, step, &context, &replica) }
-        _ = generalPath.update(id) { $0.coordinator.recordRetransmission() }
+        // The local replica replies at once, and a read can fail at once. Only the timer may start
+        // the next read, or the two would alternate without end.
+        _ = generalPath.update(id) {
+            $0.coordinator.recordRetransmission()
+            $0.isReadingOutcome = true
+        }
         send(id, to: write.coordinator.recovering, isFirst: false, &context, &replica)
+        _ = generalPath.update(id) { $0.isReadingOutcome = false }
         scheduleResend(id, after: .milliseconds(50), &context)
     }
 
