@@ -28,6 +28,7 @@ extension Command {
 
     private static func requireEmpty(_ client: Client) async throws {
         var query = GrepQuery("")
+        query.options.searchesAllOwners = true
         query.options.inverted = true
         query.output = .keysWithoutMatch
         query.limit = 1

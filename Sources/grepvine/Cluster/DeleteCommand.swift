@@ -33,7 +33,7 @@ extension Command {
             try await invocation.cluster.use { await deletion.run(keys, $0) }
             return try deletion.report(to: invocation.console)
         }
-        var pages = try KeyPager(values)
+        var pages = try KeyPager(values, fromAllOwners: true)
         guard values.toggle("yes") else {
             return try await invocation.dryRun(&pages)
         }
