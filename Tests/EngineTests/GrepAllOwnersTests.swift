@@ -7,7 +7,13 @@ import Testing
 @Suite("The key listing of a backup")
 struct GrepAllOwnersTests {
     @Test("a key that one owner has not received is listed once", arguments: 0..<3)
-    func laggingOwner(index: Int) {
+    func laggingOwner(index: Int) { expectListed(lagging: index, silentSteps: 0) }
+
+    @Test("hedged searches on a lagging owner do not replace both of its slow peers")
+    func slowPeers() { expectListed(lagging: 0, silentSteps: 12) }
+
+    /// - Parameter silentSteps: The number of 100 ms steps before the first frame is delivered.
+    private func expectListed(lagging index: Int, silentSteps: Int) {
         let cluster = ThreeNodeCluster()
         let version = Version(clock: HybridTimestamp(TestNode.start), origin: 8)
         let record = Record(key: "k", version: version, value: [1]).encoded()
@@ -21,8 +27,12 @@ struct GrepAllOwnersTests {
         let coordinator = cluster.nodes[0]
         coordinator.node.handle(.request(.grep(query), id, deadline: nil), at: coordinator.now)
         var (keys, summary): ([Key], GrepSummary?) = ([], nil)
-        for _ in 0..<100 where summary == nil {
-            _ = cluster.exchange()
+        for step in 0..<100 where summary == nil {
+            if step < silentSteps {
+                cluster.advance(.milliseconds(100))
+            } else {
+                _ = cluster.exchange()
+            }
             for test in cluster.nodes {
                 let effects = test.node.effects
                 test.node.effects = []

@@ -20,6 +20,13 @@ extension CoordinatedGrep {
             && source.requestedAt + hedgeDelay(for: source, minDelay: minDelay) <= now
     }
 
+    /// Whether other replicas may replace a slow search. A search on all owners does without one
+    /// of them at most, because the remaining owner could be the one that lacks a key.
+    func mayHedge(_ source: ReplicaSearch) -> Bool {
+        !query.options.searchesAllOwners
+            || !sources.contains { $0.wasHedged && $0.owner != source.owner }
+    }
+
     /// The earliest time at which a waiting search becomes slow.
     func nextHedgeTime(minDelay: Duration) -> Instant? {
         sources.filter { $0.isWaiting && $0.hedgeOf == nil && !$0.isDeferred && !$0.wasHedged }

@@ -13,6 +13,7 @@ extension GrepCoordinator {
             stream.isSlow($0, minDelay: minDelay, now: context.now.instant)
         }
         for source in stream.slowSources(minDelay: minDelay, now: context.now.instant) {
+            guard streams[id]?.mayHedge(source) == true else { continue }
             let attempts = source.attempts.failed(slow.map(\.owner))
             let (assignments, missing) = assign(
                 source.partitions, excluding: attempts.all, context, replica)
