@@ -81,7 +81,7 @@ extension AtomicCommandCoordinator {
         }
         count -= next.count - batch.count
         guard !batch.isEmpty else {
-            if queues[key]?.waiting.isEmpty ?? true { queues[key] = nil }
+            if queues[key]?.waiting.isEmpty ?? true { queues[key] = nil } else { ready.append(key) }
             return
         }
         let needsPromise = queue.needsPromise || predictsWrite(key, by: batch, &context, &replica)
