@@ -128,7 +128,14 @@ extension AtomicCommandCoordinator {
         var missingChunks = StoredValue.MissingChunkCollector(value)
         value?.prepare(forCommands: batch.count)
         var (replies, replySize): ([CommandReply], Int) = ([], 0)
+        // A round writes even if its changes cancel out, because only a write lets the replicas
+        // reject a forwarded command that has been retried elsewhere (rule C6).
+        let mayCancelOut = batch.count > 1 && batch.contains(where: \.isForwarded)
+        let prepared = mayCancelOut ? value : nil
+        var hasChanged = false
         for queued in batch {
+            // Comparing with `prepared` first is cheap while both have the same representation.
+            if mayCancelOut, !hasChanged { hasChanged = value != prepared && value != before }
             // The remaining commands run in a later round, after these replies have been sent.
             replySize += replies.last?.footprint ?? 0
             guard replySize < context.limits.maxUnencodedReplyBytes else { break }
@@ -163,7 +170,7 @@ extension AtomicCommandCoordinator {
         }
         // Encode the value once, for both the comparison and the write.
         value?.cacheEncoding()
-        return (replies, value != before)
+        return (replies, hasChanged || value != before)
     }
 
     /// Applies the queued commands to the value read in Paxos phase 1, and starts phase 2 if the
@@ -386,6 +393,8 @@ extension AtomicCommandCoordinator {
 }
 
 extension QueuedCommand {
+    fileprivate var isForwarded: Bool { if case .peer = requester { true } else { false } }
+
     /// Whether the node that forwarded this command has given up on this proposer and revoked the
     /// command, so that it can retry it elsewhere.
     fileprivate func isRevoked(_ replica: borrowing LocalReplica) -> Bool {
