@@ -335,6 +335,8 @@ extension ReplicaRecovery {
         if pull.startedAt >= previousBootDeadline {
             replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
+            replica.partitions.recoveryWritesDeadline =
+                context.now.instant + context.timeouts.operation
         } else if context.now.instant >= previousBootDeadline {
             enqueue(pull.partition, from: pull.peer)
         }

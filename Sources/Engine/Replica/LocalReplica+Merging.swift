@@ -70,8 +70,14 @@ extension LocalReplica {
         -> WriteCoordinator.Reply
     {
         switch store.wasStored(record.version) {
-        case true?:
-            partitions.countsForQuorum(record.partition) ? .accepted : .acceptedWhileRecovering
+        case true? where !partitions.countsForQuorum(record.partition): .acceptedWhileRecovering
+        // The newer record may be one that recovery brought back. It was then committed before this
+        // write began, and the replica would have rejected the write had it not lost the record.
+        case true?
+        where context.now.instant < partitions.recoveryWritesDeadline
+            && !record.version.isReadModifyWrite:
+            .supersededMayHaveHeld(newer)
+        case true?: .accepted
         case false?: .superseded(newer)
         // The store's history does not show whether it ever held this version. In a one-node
         // cluster it cannot have, because no other node could have sent it the write.

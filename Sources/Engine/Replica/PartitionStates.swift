@@ -11,6 +11,8 @@ struct PartitionStates {
     private(set) var waitsForTime = false
     /// Since when a majority of the other owners has been unreachable.
     private var isolatedSince: Instant?
+    /// Until when writes may be resent that this replica accepted while it was recovering.
+    var recoveryWritesDeadline = Instant.start
 
     func state(ofOwned partition: Partition) -> PartitionState {
         let hasMissedWrites = missed.contains(partition)
