@@ -22,7 +22,7 @@ RELEASED = $$($(SWIFT) build $(RELEASE_FLAGS) --show-bin-path)
 FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 
 .DEFAULT_GOAL := help
-.PHONY: help deps bench-deps build release install quick test lint format sim check demo \
+.PHONY: help deps bench-deps build release install quick test lint format sim model check demo \
 	bench bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk grep-parity clean
 
@@ -63,6 +63,10 @@ format: ## format all Swift sources in place
 sim: deps ## run the cluster simulator; make sim SEEDS=17 replays one seed
 	$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-sim
 	"$(RELEASED)/grepvine-sim" --seeds $(SEEDS) $(SIM_FLAGS)
+
+model: ## model-check the protocol for moving partitions with spin
+	@Scripts/install-packages.sh spin gcc
+	Scripts/model.sh
 
 check: lint test sim ## run the CI checks: lint, test and sim
 

@@ -1,0 +1,49 @@
+#!/usr/bin/env bash
+# Checks specs/partition-move.pml with spin: the protocol must hold, and each variant that omits one
+# of its rules must violate an assertion. specs/README.md explains the configurations.
+set -euo pipefail
+model=$(cd "$(dirname "$0")/.." && pwd)/specs/partition-move.pml
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+cd "$work"
+failures=0
+
+# check holds|fails DEFINITION…
+check() {
+    local expected=$1 found states
+    shift
+    spin -a "${@/#/-D}" "$model" >spin.log || { cat spin.log >&2; exit 2; }
+    cc -O2 -w -DSAFETY -DNOREDUCE -DMEMLIM=8192 -o pan pan.c
+    # -E: processes may stop anywhere. -w: the hash table has 2^26 slots.
+    ./pan -E -w26 >pan.log || true
+    if grep -q '^pan:1: assertion violated' pan.log; then
+        found=fails
+    elif grep -q 'errors: 0' pan.log && ! grep -qE 'not completed|too small|MEMLIM' pan.log; then
+        found=holds
+    else
+        cat pan.log >&2
+        found=unfinished
+    fi
+    states=$(awk '/states, stored/ { printf "%d", $1 }' pan.log)
+    printf '%-10s %11s states  %s\n' "$found" "$states" "$*"
+    if [ "$found" != "$expected" ]; then
+        echo "expected: $expected" >&2
+        failures=$((failures + 1))
+    fi
+}
+
+echo "The protocol:"
+check holds REPLICAS=3
+check holds REPLICAS=3 CRASHES=1
+check holds REPLICAS=2 MOVES=2
+check holds REPLICAS=1 MOVES=2
+
+echo "Variants without one rule, which must fail:"
+check fails REPLICAS=3 NO_EPOCH_CHECK
+check fails REPLICAS=3 ONE_SOURCE
+check fails REPLICAS=3 NO_DRAIN
+check fails REPLICAS=2 MOVES=2 PLAIN_MAJORITY
+check fails REPLICAS=3 CRASHES=1 RECOVER_FROM_NEW_OWNER
+check fails REPLICAS=3 CRASHES=1 RECOVER_IN_OLD_EPOCH
+
+[ "$failures" = 0 ]
