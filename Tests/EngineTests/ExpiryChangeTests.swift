@@ -38,6 +38,26 @@ struct ExpiryChangeTests {
         return reply
     }
 
+    @Test("a value that FLUSHALL deletes after it was read stays deleted")
+    func concurrentFlush() {
+        let cluster = ThreeNodeCluster { _ in }
+        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[2]))
+        #expect(Self.call(["SET", "k", "6"], on: writer, in: cluster) == "+OK\r\n")
+        cluster.delayed = (from: 1, to: 0)
+        let request = Request.expire("k", .after(.seconds(100)), .all)
+        coordinator.node.handle(
+            .request(request, RequestID(session: 1, number: 1), deadline: nil), at: coordinator.now)
+        coordinator.node.endBatch()
+        _ = cluster.exchange()
+        #expect(Self.call(["FLUSHALL"], on: writer, in: cluster) == "+OK\r\n")
+        cluster.delayed = nil
+        for _ in 0..<1000 {
+            _ = cluster.exchange()
+            cluster.advance(.milliseconds(1))
+        }
+        #expect(Self.call(["GET", "k"], on: writer, in: cluster) == "$-1\r\n")
+    }
+
     @Test("the write and the expiry both take effect", arguments: cases, [false, true])
     func concurrentWrite(_ example: Case, evicts: Bool) {
         let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }

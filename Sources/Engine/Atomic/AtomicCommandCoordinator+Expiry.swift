@@ -38,6 +38,18 @@ struct AtomicExpiryChange {
     }
 }
 
+extension AtomicExpiryChange {
+    /// Replaces a mutation that would bring back a value which FLUSHALL has deleted since it was
+    /// read. Returns nil for any other mutation.
+    init?(ifFlushed mutation: Mutation, _ replica: borrowing LocalReplica) {
+        guard let change = mutation.expiryChange,
+            case .successorOf(let seen) = mutation.versionChoice,
+            seen.clock <= replica.flushFences.flushedUpTo
+        else { return nil }
+        self.init(change: change, key: mutation.key, seen: seen)
+    }
+}
+
 extension AtomicCommandCoordinator {
     mutating func execute(
         _ expiry: AtomicExpiryChange, until deadline: Instant, _ context: inout NodeContext,

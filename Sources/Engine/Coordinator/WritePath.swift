@@ -33,6 +33,9 @@ struct WritePath: ~Copyable {
         _ mutation: Mutation, level: Consistency, purpose: PendingWrite.Purpose, deadline: Instant,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        if let atomic = AtomicExpiryChange(ifFlushed: mutation, replica) {
+            return context.events.append(.changeExpiry(atomic, deadline: deadline))
+        }
         let partition = Partition(of: mutation.key)
         let owners = context.topology?.owners(of: partition) ?? []
         let (version, versionSource) = chooseVersion(

@@ -14,6 +14,8 @@ struct FlushFences {
     }
 
     private var fences: [Fence] = []
+    /// The highest timestamp up to which this replica has flushed since the node started.
+    var flushedUpTo = HybridTimestamp(rawValue: 0)
 
     func isRaised(at now: Instant) -> Bool {
         fences.contains { $0.isRaised && now < $0.deadline }

@@ -209,6 +209,7 @@ extension LocalReplica {
         upTo limit: HybridTimestamp, _ number: UInt64, for peer: NodeID,
         _ context: borrowing NodeContext
     ) -> Bool {
+        flushFences.flushedUpTo = max(flushFences.flushedUpTo, limit)
         for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
             reset(partition, upTo: limit)
         }
