@@ -25,7 +25,9 @@ struct CollectionCheckerTests {
         ([.removeWithoutReply(limit: nil), .read([])], nil),
         ([.read([]), .removeWithoutReply(limit: nil)], "at most 0"),
         ([.add(wasApplied: nil), .read([0, 1, 2]), .read([0, 1, 2, 3])], nil),
-        ([.add(wasApplied: nil), .read([0, 1, 2, 3]), .read([0, 1, 2])], "lacks the elements [3]"),
+        (
+            [.add(wasApplied: nil), .read([0, 1, 2, 3]), .read([0, 1, 2])], "lacks the elements [3]"
+        ),
         ([.add(wasApplied: false), .read([0, 1, 2, 3])], "although adding them failed"),
         ([.flush, .add(wasApplied: true), .read([3])], nil),
         ([.flush, .read([2])], "removed elements [2]"),
