@@ -116,7 +116,7 @@ extension RecordStore {
         guard admission != .ordinary || source.kind == .tombstone else {
             return segments.append(size)
         }
-        // Deleting a missing key frees nothing, so it may use only as much as a repair.
+        // Deleting a missing key frees nothing, so it gets only the reserve for repairs.
         let mayUseReserve = mayUseLogReserve(admission == .ordinary ? .repair : admission)
         return segments.append(size, mayUseReserve: mayUseReserve)
     }

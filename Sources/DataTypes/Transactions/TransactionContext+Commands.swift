@@ -231,7 +231,7 @@ extension TransactionContext {
         for index in stride(from: 1, to: arguments.count, by: 2) {
             try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
         }
-        // Only a command that has succeeded for all keys has replaced any.
+        // Mark the keys as overwritten only after the command has succeeded for all of them.
         for index in stride(from: 1, to: arguments.count, by: 2) {
             transaction.overwrittenKeys.insert(Key(try arguments[index]))
         }

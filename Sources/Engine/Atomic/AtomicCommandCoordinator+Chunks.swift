@@ -87,8 +87,8 @@ extension AtomicCommandCoordinator {
         case .evicted: queues[collection]?.round?.chunks.isEvicted = true
         case .tombstone, .expired, .absent:
             queues[collection]?.round?.chunks.isIncomplete = true
-            // Another node deleted the chunk before it learned of the pin. Without the pin, the
-            // reader is told to start again. The collection has lost nothing unless it lists it.
+            // Another node deleted the chunk before it received the pin. Removing the pin makes the
+            // reader restart. The missing chunk is data loss only if the current root lists it.
             if pinnedChunks.unpin(name, of: collection), case .value(let root) = outcome,
                 !ChunkedList.names(in: root.value).contains(name)
             {

@@ -20,8 +20,8 @@ extension CoordinatedGrep {
             && source.requestedAt + hedgeDelay(for: source, minDelay: minDelay) <= now
     }
 
-    /// Whether other replicas may replace a slow search. A search on all owners does without one
-    /// of them at most, because the remaining owner could be the one that lacks a key.
+    /// Whether other replicas may replace a slow search. A search on all owners skips at most one
+    /// owner, because a single remaining owner could lack an acknowledged key.
     func mayHedge(_ source: ReplicaSearch) -> Bool {
         !query.options.searchesAllOwners
             || !sources.contains { $0.wasHedged && $0.owner != source.owner }

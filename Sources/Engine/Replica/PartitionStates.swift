@@ -11,7 +11,7 @@ struct PartitionStates {
     private(set) var waitsForTime = false
     /// Since when a majority of the other owners has been unreachable.
     private var isolatedSince: Instant?
-    /// Until when writes may be resent that this replica accepted while it was recovering.
+    /// The latest time at which a write that this replica accepted during recovery can be resent.
     var recoveryWritesDeadline = Instant.start
 
     func state(ofOwned partition: Partition) -> PartitionState {

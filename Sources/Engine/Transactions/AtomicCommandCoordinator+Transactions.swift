@@ -226,7 +226,7 @@ extension AtomicCommandCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        // The only record of a transaction can be rejected, and has then released nothing.
+        // If the replicas reject the write of a single-key transaction, its intent remains.
         let hasWritten = run.isCommitted || run.stage == .writing && run.failure == nil
         let written = hasWritten ? Set(run.records.map(\.key)) : []
         for key in run.ballots.keys.sorted() where !written.contains(key) {

@@ -24,7 +24,7 @@ struct SpaceReservations {
         var free = ReplicaSpace()
         var reportedAt: Instant?
         var queriedAt: Instant?
-        /// What the transactions in flight need.
+        /// The space reserved by the transactions in flight.
         var reserved = ReplicaSpace()
     }
 
