@@ -51,6 +51,19 @@ public struct GrepQuery: Hashable, Sendable {
         case splitAtNUL = 3
     }
 
+    /// How many replicas of each partition a search reads.
+    public enum Consistency: String, Sendable, CaseIterable {
+        /// One replica, which may not have applied an acknowledged write yet.
+        case one = "ONE"
+        /// A majority of the replicas. A complete result contains every matching document whose
+        /// `quorum` write was acknowledged before the search began, and no version that had been
+        /// overwritten or deleted at that level, or had expired, by then.
+        case quorum = "QUORUM"
+
+        /// Parses `ONE` or `QUORUM`, ignoring case. Returns nil for any other text.
+        public init?(_ text: some StringProtocol) { self.init(rawValue: text.uppercased()) }
+    }
+
     /// The regular expression to search for, or a literal string if `options.isLiteral` is set.
     public var pattern: String
     /// The matching options. All are off by default.
@@ -90,6 +103,11 @@ public struct GrepQuery: Hashable, Sendable {
     /// The list may change between pages. It is limited by `maxKeyVersions` and
     /// `maxKeyVersionBytes`.
     public var atLeast: [KeyVersion] = []
+    /// How many replicas of each partition are searched. The default is `one`. With `quorum`, a
+    /// partition of which no majority can be searched makes the result incomplete.
+    public var consistency = Consistency.one
+    /// The partitions to search; nil for all.
+    package var partitions: PartitionSet?
     /// The limits of the user who sent the query; nil if there are none.
     package var restriction: GrepRestriction?
 

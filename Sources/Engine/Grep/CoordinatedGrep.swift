@@ -122,6 +122,7 @@ struct CoordinatedGrep {
     func query(about partitions: PartitionSet) -> GrepQuery {
         var query = query
         query.restriction = query.scope.map(GrepRestriction.init(onReplicas:))
+        query.partitions = nil
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
         return query
     }
@@ -222,7 +223,8 @@ struct CoordinatedGrep {
 
     /// Whether no partition was searched because all replicas were overloaded.
     var wasRejected: Bool {
-        missing.count == Partition.count && summary.reasons == [.overloaded]
+        missing.count == query.partitions?.count ?? Partition.count
+            && summary.reasons == [.overloaded]
     }
 
     /// Stops the grep at its deadline. The results end where a replica could still have delivered

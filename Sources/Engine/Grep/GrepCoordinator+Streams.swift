@@ -50,7 +50,8 @@ extension GrepCoordinator {
         stream.pendingRequest = request
         streams[id] = stream
         search(
-            PartitionSet(Partition.all), after: nil, onAllOwners: query.options.searchesAllOwners,
+            query.partitions ?? PartitionSet(Partition.all), after: nil,
+            onAllOwners: query.options.searchesAllOwners,
             for: id, &context, replica)
         scheduleTimer(id, &context)
         pump(id, &context)

@@ -2,7 +2,9 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
-        writeArray(count: query.database == nil ? 17 : 18)
+        // Protocol version 7 knows only the forms with 17 and 18 elements.
+        let isExtended = query.consistency != .one || query.partitions != nil
+        writeArray(count: isExtended ? 20 : query.database == nil ? 17 : 18)
         write(query.pattern)
         write(UInt64(query.options.bits))
         write(UInt64(query.output.rawValue))
@@ -17,7 +19,11 @@ extension MsgpackWriter {
         write(optional: query.maxBytes)
         write(optional: query.maxReplyBytes)
         write(query.atLeast)
-        if let database = query.database { write(count: database) }
+        if isExtended || query.database != nil { write(optional: query.database) }
+        guard isExtended else { return }
+        write(query.consistency == .quorum)
+        guard let partitions = query.partitions else { return writeNil() }
+        write(binary: PackedUInt16.encode(partitions.elements.map(\.number)))
     }
 
     /// Writes the versions that the client has already seen as a flat array: key, version, key,
@@ -83,7 +89,9 @@ extension MsgpackWriter {
 extension MsgpackReader {
     package mutating func readGrepQuery() throws(MsgpackError) -> GrepQuery {
         let count = try readArrayCount()
-        guard count == 17 || count == 18 else { throw .invalid("an array of 17 or 18 elements") }
+        guard count == 17 || count == 18 || count == 20 else {
+            throw .invalid("an array of 17, 18 or 20 elements")
+        }
         var query = GrepQuery(try readString())
         query.options = try readOptions()
         guard let output = GrepQuery.Output(rawValue: try readUInt8()) else {
@@ -108,6 +116,10 @@ extension MsgpackReader {
         query.maxReplyBytes = try readOptionalCount()
         query.atLeast = try readSeen()
         if count == 18 { query.database = try readCount() }
+        guard count == 20 else { return query }
+        query.database = try readOptionalCount()
+        query.consistency = try readBool() ? .quorum : .one
+        if try !readNilIfPresent() { query.partitions = PartitionSet(try readPartitions()) }
         return query
     }
 
