@@ -118,6 +118,9 @@ package struct JSONTokenizer {
         return number
     }
 
+    /// The number that was just read, or nil if it is not written as a 64-bit integer.
+    package var integer: Int64? { Int64(String(decoding: bytes[range], as: UTF8.self)) }
+
     private mutating func open(_ container: Token) throws(JSONError) -> Token {
         index += 1
         depth += 1

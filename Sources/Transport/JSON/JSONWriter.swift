@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// A streaming JSON encoder. It writes members in the order of the calls and adds the punctuation.
 ///
 /// Use `member` and the named containers inside an object, and `value` and the unnamed containers

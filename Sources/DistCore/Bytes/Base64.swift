@@ -15,10 +15,13 @@ package enum Base64 {
     /// The 64 characters of a Base64 variant. Variants differ only in the last two.
     struct Alphabet {
         fileprivate let characters: [UInt8]
+        /// The value of each character, indexed by byte; -1 for other bytes.
+        fileprivate private(set) var values = [Int8](repeating: -1, count: 256)
 
         private init(_ last: String) {
             characters = Array(
                 "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789\(last)".utf8)
+            for (value, byte) in characters.enumerated() { values[Int(byte)] = Int8(value) }
         }
 
         static let standard = Alphabet("+/")
@@ -45,7 +48,8 @@ package enum Base64 {
         var bits = 0
         var count = 0
         for character in characters {
-            guard let value = alphabet.characters.firstIndex(of: character) else { return nil }
+            let value = Int(alphabet.values[Int(character)])
+            guard value >= 0 else { return nil }
             bits = (bits << 6 | value) & 0xffff
             count += 6
             if count >= 8 {
