@@ -13,6 +13,8 @@ extension AtomicCommand {
         /// Whether a collection under the command's key can be split into chunks. If not,
         /// `maxValueSize` limits the entire collection.
         var allowsChunks = true
+        /// Whether the command's key is that of a system record.
+        var isSystemRecord = false
         /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
         /// nil if the value was modified after it was read.
         package var version: Version?
@@ -40,11 +42,12 @@ extension AtomicCommand {
     private static let handlers: [String: Handler] = Dictionary(
         uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [
             ("together", batchHandler), (CollectionUpload.commandName, uploadHandler),
-        ])
+        ] + systemHandlers)
 
     package static func isKnown(_ name: String) -> Bool { handlers[name] != nil }
 
-    private static let readOnlyCommands = Set(commands.lazy.filter { !$0.isWrite }.map(\.name))
+    private static let readOnlyCommands = Set(
+        commands.filter { !$0.isWrite }.map(\.name) + [systemReadName])
 
     /// Whether the command can modify the value. A write command may still turn out to change
     /// nothing.

@@ -16,7 +16,7 @@ extension AtomicCommand {
         "del", "unlink", "getdel", "delifeq", "getex", "expire", "pexpire", "expireat", "pexpireat",
         "persist", "lpop", "rpop", "lrem", "ltrim", "hdel", "hgetdel", "hpersist", "srem", "spop",
         "zrem", "zpopmin", "zpopmax", "zremrangebyrank", "zremrangebyscore", "zremrangebylex",
-        "xdel", "xtrim", "xack",
+        "xdel", "xtrim", "xack", reservedSystemWriteName,
     ]
 
     package var growth: Growth {

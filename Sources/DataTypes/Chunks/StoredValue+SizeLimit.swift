@@ -61,6 +61,8 @@ extension AtomicCommand.Context {
     package func on(_ key: Key) -> Self {
         var context = self
         context.allowsChunks = Self.allowsChunks(key)
+        context.isSystemRecord = InternalKey.isSystemRecord(key.bytes)
+        if context.isSystemRecord { context.maxValueSize = SystemRecordRequest.maxValueSize }
         return context
     }
 

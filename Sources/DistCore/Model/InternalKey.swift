@@ -1,11 +1,12 @@
-/// The key space of records that nodes create for themselves: chunks and commit records (design
-/// decision 0062). Clients cannot name these keys.
+/// The key space of records that nodes create for themselves: chunks, commit records and system
+/// records (design decision 0062). Clients cannot name these keys.
 ///
 /// An internal key consists of the byte 0xFF, `grepvine`, a hash tag that selects the partition,
 /// and a suffix. A chunk's suffix is `c`, its name, `/` and the key of its collection.
 package enum InternalKey {
     private static let prefix = [0xff] + Array("grepvine".utf8)
     private static let chunkMarker = UInt8(ascii: "c")
+    private static let systemMarker = UInt8(ascii: "s")
     private static let separator = UInt8(ascii: "/")
 
     /// The most bytes that a chunk's key has in addition to its name and its collection's key.
@@ -31,6 +32,19 @@ package enum InternalKey {
     package static func chunk(_ name: [UInt8], of collection: Key) -> Key {
         let suffix = [chunkMarker] + name + [separator] + collection.bytes
         return key(in: Partition(of: collection), suffix: suffix)
+    }
+
+    /// Returns the key of a system record. Its name selects the partition, and its suffix is `s`
+    /// and the name.
+    static func systemRecord(_ name: String) -> Key {
+        key(in: Partition(of: Key(name)), suffix: [systemMarker] + name.utf8)
+    }
+
+    package static func isSystemRecord(_ key: [UInt8]) -> Bool {
+        guard contains(key), let tagEnd = key.firstIndex(of: UInt8(ascii: "}")) else {
+            return false
+        }
+        return key[(tagEnd + 1)...].first == systemMarker
     }
 
     /// Splits the key of a chunk into its parts. Returns nil for any other key.

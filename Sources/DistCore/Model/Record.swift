@@ -39,6 +39,8 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     /// A chunk of a large sorted set's index by member name. Grep does not need it, because the
     /// same members are in the set's other chunks.
     package static let chunkByName = GrepvineContentType(rawValue: 12)
+    /// A job or an idempotency record (`SystemRecordRequest`). It is stored under an `InternalKey`.
+    package static let system = GrepvineContentType(rawValue: 11)
     /// A transaction's `CommitRecord`. It is hidden from grep and from key listings.
     package static let commit = GrepvineContentType(rawValue: 15)
     /// Redis collections, stored as text with one element per line.
@@ -85,11 +87,14 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     package var kind: UInt8 { isCollection ? unchunked.rawValue : 0 }
 
     /// Whether only a node may write a record of this type: a chunk, a root that lists chunks, a
-    /// commit record or a metadata record.
-    package var isInternal: Bool { (12...15).contains(rawValue) || isChunked }
+    /// commit record, a system record or a metadata record.
+    package var isInternal: Bool { (11...15).contains(rawValue) || isChunked }
 
     /// Whether keys of this type are internal and omitted from key listings.
-    package var isHidden: Bool { self == .commit || isChunk }
+    package var isHidden: Bool { isPinned || isChunk }
+
+    /// Whether a record of this type is exempt from eviction until it expires.
+    package var isPinned: Bool { self == .commit || self == .system }
 }
 
 /// One version of one key: the unit of storage, replication and last-write-wins merging.

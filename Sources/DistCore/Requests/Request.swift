@@ -43,6 +43,8 @@ package enum Request: Hashable, Sendable {
     case stopCheck([String])
     /// Lists or changes users and tokens. A front end passes it to `Node.submit` with its caller.
     case access(AccessRequest)
+    /// Reads or writes a system record. Only code inside a node sends this; it has no encoding.
+    indirect case systemRecord(SystemRecordRequest)
 }
 
 extension Request {
@@ -52,6 +54,7 @@ extension Request {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange: false
         case .access(let request): request == .list
+        case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command): command.isCollectionRead
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
             .keyring(.list), .repair, .chaos, .health, .topologyReport, .stopCheck:

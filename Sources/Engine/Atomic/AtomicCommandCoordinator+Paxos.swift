@@ -365,6 +365,8 @@ extension AtomicCommandCoordinator {
         case .expiryChange(let expiry):
             let receipt = expiry.response(from: response, context)
             context.reply(receipt, to: expiry.change.request)
+        case .systemRecord(let request, let id):
+            context.reply(request.response(from: response, context), to: id)
         case .none: break
         }
     }

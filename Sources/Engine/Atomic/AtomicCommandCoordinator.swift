@@ -125,6 +125,8 @@ struct QueuedCommand {
         case orphanCheck(Key)
         /// A client's request to change an expiry, which expects a write receipt.
         indirect case expiryChange(AtomicExpiryChange)
+        /// A request for a system record, which expects an entry or a write receipt.
+        indirect case systemRecord(SystemRecordRequest, RequestID)
         /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
         /// promise.
         case none

@@ -8,6 +8,10 @@ extension CommandQueue {
     /// same effect on the size of the value.
     func nextBatch(isShortOfSpace: Bool) -> ArraySlice<QueuedCommand> {
         let batch = waiting.prefix(Self.maxBatchSize)
+        // Each reply carries the round's version, which must be that of the value read or written.
+        if batch.first?.command.isForSystemRecord == true {
+            return batch.prefix(max(1, batch.prefix { !$0.command.mayWrite }.count))
+        }
         guard isShortOfSpace || wasOutOfSpace, let growth = batch.first?.command.growth else {
             return batch
         }

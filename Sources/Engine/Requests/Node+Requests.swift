@@ -163,6 +163,7 @@ extension Node {
         case .stopCheck(let names): context.reply(stopCheck(of: names), to: id)
         case .access:
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
+        case .systemRecord(let request): start(request, id, deadline: deadline)
         case .members: context.reply(.members(members()), to: id)
         case .explain(let key): context.reply(keyPlacement(of: key), to: id)
         case .flush:

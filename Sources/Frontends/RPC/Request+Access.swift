@@ -25,6 +25,7 @@ extension Request {
         case .keyring: Operation(.keyring)
         case .chaos: Operation(.chaos)
         case .access(let request): Operation(request.rule)
+        case .systemRecord: nil
         }
     }
 
@@ -42,6 +43,7 @@ extension Request {
         case .keyring(.change): "change the gossip keyring"
         case .repair(let request): request.startsRepair ? "start a repair" : nil
         case .chaos(.set): "inject faults"
+        case .systemRecord: nil
         case .chaos(.heal): "remove injected faults"
         case .get, .set, .delete, .expire, .atomic, .grep, .grepNext, .grepCancel, .topology,
             .members, .explain, .settings, .keyring(.list), .chaos(.show), .health,

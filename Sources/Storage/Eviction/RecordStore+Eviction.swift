@@ -112,8 +112,8 @@ extension RecordStore {
         let wasRead = slot.pointee & KeyIndex.accessedBit != 0
         slot.pointee &= ~KeyIndex.accessedBit
         // The tombstone of a delete is never evicted: it must stay until all owners have it.
-        // Neither is a commit record, without which a transaction could not be completed.
-        guard isExpired || !wasRead && !record.isTombstone && record.contentType != .commit,
+        // Neither is a commit record or a system record, which no client could write again.
+        guard isExpired || !wasRead && !record.isTombstone && !record.contentType.isPinned,
             force || evictor.isDecider[hash.tableNumber]
         else { return }
         if isExpired { evictor.counts.expired += 1 } else { evictor.counts.unread += 1 }

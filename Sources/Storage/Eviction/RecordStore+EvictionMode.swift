@@ -44,7 +44,7 @@ extension RecordStore {
         index.forEachSlot(in: partition) { slot in
             let record = segments.bases.record(RecordAddress(slot: slot.pointee))
             guard record.isStub, !record.isTombstone, !record.contentType.isChunk,
-                record.contentType != .commit
+                !record.contentType.isPinned
             else { return }
             spilled.append((Array(record.key), record.version))
         }

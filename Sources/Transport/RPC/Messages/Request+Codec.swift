@@ -101,6 +101,7 @@ extension Request {
         case .access(let request):
             writer.begin(.access)
             writer.write(request)
+        case .systemRecord: preconditionFailure("a request for a system record is never sent")
         case .stopCheck(let names):
             writer.begin(.stopCheck)
             writer.write(strings: names)

@@ -1,0 +1,51 @@
+package import GrepvineDistCore
+
+/// The atomic commands that read and write a system record (design decision 0085). They fail on
+/// any other key, so a client or a script cannot hide a value with them.
+extension AtomicCommand {
+    static let systemReadName = "system.read"
+    static let systemWriteName = "system.write"
+    /// The name of a write that a full replica accepts from its reserve.
+    static let reservedSystemWriteName = "system.reserved"
+
+    /// Creates the command for a request. The arguments of a write are the expected version and the
+    /// lifetime in milliseconds, each empty for none, and the value unless it is a delete.
+    package init(_ request: SystemRecordRequest) {
+        guard case .write(_, let value, let version, let ttl, let usesReserve) = request else {
+            self.init(Self.systemReadName)
+            return
+        }
+        let words = [
+            usesReserve || value == nil ? Self.reservedSystemWriteName : Self.systemWriteName,
+            version?.description ?? "", ttl.map { "\($0.wholeMilliseconds)" } ?? "",
+        ]
+        self.init(words.map { Array($0.utf8) } + (value.map { [$0] } ?? []))
+    }
+
+    package var isForSystemRecord: Bool { arguments.first?.starts(with: "system.".utf8) == true }
+
+    static let systemHandlers: [(String, Handler)] = [
+        (systemReadName, systemReadHandler), (systemWriteName, systemWriteHandler),
+        (reservedSystemWriteName, systemWriteHandler),
+    ]
+
+    /// Replies with the value and its expiry time (0 for none), or null.
+    private static let systemReadHandler: Handler = { (value, _, context) throws(CommandFailure) in
+        guard context.isSystemRecord else { throw .syntax }
+        guard let value else { return .null }
+        return .array([.bytes(value.bytes), .integer(value.expiry?.milliseconds ?? 0)])
+    }
+
+    /// Replies with OK, or null if the condition does not hold.
+    private static let systemWriteHandler: Handler = {
+        (value, arguments, context) throws(CommandFailure) in
+        guard context.isSystemRecord else { throw .syntax }
+        let expected = Version(String(decoding: try arguments[1], as: UTF8.self))
+        let holds = expected.map { value != nil && context.version == $0 } ?? (value == nil)
+        guard holds else { return .null }
+        let ttl = try arguments[2].isEmpty ? nil : Duration.milliseconds(try arguments.integer(2))
+        let expiry = ttl.map { context.now + $0 }
+        value = arguments.count > 3 ? StoredValue(try arguments[3], .system, expiry: expiry) : nil
+        return .ok
+    }
+}

@@ -1,0 +1,56 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+
+/// Requests for system records, which run as atomic commands (design decision 0085).
+extension Node {
+    mutating func start(_ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?) {
+        if let failure = failure(of: request) { return context.reply(.failure(failure), to: id) }
+        guard context.requireClusterTime(id) else { return }
+        let timeout = min(deadline ?? context.timeouts.operation, context.timeouts.operation)
+        atomicCommands.execute(
+            AtomicCommand(request), on: request.key, .systemRecord(request, id),
+            until: context.now.instant + timeout, &context, &replica)
+    }
+
+    private func failure(of request: SystemRecordRequest) -> Failure? {
+        guard let topology = context.topology else { return notReadyFailure }
+        // A node of protocol version 7 would list the record as a key, and evict it.
+        guard topology.settings.version > 0 else {
+            let cause = "jobs and idempotency keys work once all members are upgraded and running"
+            return Failure(.notReady, cause: cause, outcome: .notApplied)
+        }
+        guard request.key.bytes.count > Key.maxLength else { return nil }
+        return Failure(.tooLarge, cause: "the record's name is too long", outcome: .notApplied)
+    }
+}
+
+extension SystemRecordRequest {
+    /// Converts the response to the atomic command into the response to the request.
+    func response(from response: Response, _ context: borrowing NodeContext) -> Response {
+        guard case .atomic(let reply, let version) = response else { return response }
+        switch (self, reply) {
+        case (.read, .null): return .entry(nil)
+        case (.read, .array(let parts)) where parts.count == 2:
+            guard case .bytes(let value) = parts[0], case .integer(let expiry) = parts[1] else {
+                break
+            }
+            return .entry(
+                Entry(
+                    value: value, contentType: .system, version: version,
+                    expiry: expiry == 0 ? nil : WallTime(milliseconds: expiry), mayBeStale: false))
+        case (.write, .null):
+            let cause = "the record \(name) was changed concurrently"
+            return .failure(Failure(.conflict, cause: cause, outcome: .notApplied))
+        case (.write, .ok):
+            let owners = context.topology?.establishedOwners(of: Partition(of: key)).count ?? 1
+            return .written(
+                WriteReceipt(
+                    version: version, acks: Consistency.quorum.required(of: owners), owners: owners)
+            )
+        case (.write, .error(let text)):
+            return .failure(Failure(.tooLarge, cause: text, outcome: .notApplied))
+        default: break
+        }
+        return .failure(Failure(.badRequest, "unexpected reply for the record \(name)"))
+    }
+}
