@@ -40,7 +40,7 @@ extension Client {
     }
 
     /// Sends a request that a node of protocol version 7 cannot decode.
-    private func sendVersion8<Output>(
+    func sendVersion8<Output>(
         _ request: TypedRequest<Output>, at address: Address?, timeout: Duration?
     ) async throws(Failure) -> Output {
         do {

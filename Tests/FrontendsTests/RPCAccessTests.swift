@@ -28,6 +28,7 @@ struct RPCAccessTests {
         case .settings: .settings
         case .keyring: .keyring(.list)
         case .repair: .repair(RepairRequest(startsRepair: true))
+        case .job: .job(.list)
         case .chaos: .chaos(.show)
         case .condition: .health
         case .topologyChange: .topologyChange(.join)
@@ -58,7 +59,7 @@ struct RPCAccessTests {
         let allowed = try Request.Opcode.allCases.filter {
             try client.failure(of: Self.request($0, key: "other/a")) != .permissionDenied
         }
-        #expect(Set(allowed) == [.topology, .members, .grep, .grepNext, .grepCancel])
+        #expect(Set(allowed) == [.topology, .members, .grep, .grepNext, .grepCancel, .job])
         #expect(try node.text(of: "other/a") == "needle theirs")
         for opcode in [Request.Opcode.atomic, .set, .get, .explain, .expire, .delete] {
             #expect(try client.failure(of: Self.request(opcode, key: "team/n")) == nil, "\(opcode)")

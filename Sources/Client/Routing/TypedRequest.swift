@@ -92,6 +92,12 @@ extension TypedRequest<AccessReport> {
     }
 }
 
+extension TypedRequest<JobReport> {
+    static func job(_ request: JobRequest) -> Self {
+        Self(.job(request)) { if case .job(let report) = $0 { report } else { nil } }
+    }
+}
+
 extension TypedRequest<NodeHealth> {
     static var health: Self {
         Self(.health) { if case .health(let health) = $0 { health } else { nil } }

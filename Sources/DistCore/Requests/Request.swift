@@ -41,6 +41,8 @@ package enum Request: Hashable, Sendable {
     case topologyReport(after: TopologyChange?)
     /// Checks whether the cluster keeps its quorums if the named members are stopped.
     case stopCheck([String])
+    /// Lists or changes jobs. A front end passes it to `Node.submit` with its caller.
+    indirect case job(JobRequest)
     /// Lists or changes users and tokens. A front end passes it to `Node.submit` with its caller.
     case access(AccessRequest)
     /// Reads or writes a system record. Only code inside a node sends this; it has no encoding.
@@ -53,6 +55,7 @@ extension Request {
     package var isRead: Bool {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange: false
+        case .job(let request): request.isRepeatable
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command): command.isCollectionRead
@@ -96,6 +99,7 @@ package enum Response: Hashable, Sendable {
     indirect case topologyReport(TopologyReport)
     /// The reasons why the members must not be stopped; empty if it is safe.
     case stopCheck(reasons: [String])
+    indirect case job(JobReport)
     indirect case access(AccessReport)
     case failure(Failure)
 }

@@ -161,7 +161,7 @@ extension Node {
         case .topologyChange(let change): submit(change, id)
         case .topologyReport(let change): context.reply(topologyReport(after: change), to: id)
         case .stopCheck(let names): context.reply(stopCheck(of: names), to: id)
-        case .access:
+        case .access, .job:
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
         case .systemRecord(let request): start(request, id, deadline: deadline)
         case .members: context.reply(.members(members()), to: id)

@@ -22,6 +22,7 @@ extension Request {
         case .settings: Operation(.configGet)
         case .topologyChange(.set): Operation(.configSet)
         case .topologyChange, .topologyReport, .stopCheck: Operation(.topology)
+        case .job: Operation(.jobs)
         case .keyring: Operation(.keyring)
         case .chaos: Operation(.chaos)
         case .access(let request): Operation(request.rule)
@@ -40,6 +41,7 @@ extension Request {
             (force ? "remove by force: " : "remove: ") + names.joined(separator: " ")
         case .topologyChange(.abort): "abort the rebalance"
         case .topologyChange(.set(let name, let value)): "config set \(name) \(value)"
+        case .job: nil
         case .keyring(.change): "change the gossip keyring"
         case .repair(let request): request.startsRepair ? "start a repair" : nil
         case .chaos(.set): "inject faults"
@@ -100,6 +102,7 @@ extension CommandRule {
 
     /// Returns whether an ACL rule with this name refers to operators' requests.
     static func isOperatorRequest(_ name: String) -> Bool {
-        name == "grepvine" || [repair, topology, keyring, chaos].contains { $0.name == name }
+        name == "grepvine"
+            || [repair, topology, keyring, chaos, jobs, allJobs].contains { $0.name == name }
     }
 }

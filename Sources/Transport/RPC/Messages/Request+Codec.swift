@@ -26,6 +26,7 @@ extension Request {
         case topologyReport = 19
         case stopCheck = 20
         case access = 21
+        case job = 23
 
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
@@ -33,6 +34,7 @@ extension Request {
             case .get, .delete, .expire: 4
             case .set: 7
             case .atomic: 3
+            case .job: 2
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
             case .topologyChange, .topologyReport, .stopCheck, .access: 2
             case .topology, .members, .settings, .condition, .flush: 1
@@ -91,6 +93,9 @@ extension Request {
             writer.write(request)
         case .chaos(let request):
             writer.begin(.chaos)
+            writer.write(request)
+        case .job(let request):
+            writer.begin(.job)
             writer.write(request)
         case .topologyChange(let change):
             writer.begin(.topologyChange)
@@ -155,6 +160,7 @@ extension Request {
         case .keyring: self = .keyring(try reader.readKeyringRequest())
         case .repair: self = .repair(try reader.readRepairRequest())
         case .chaos: self = .chaos(try reader.readChaosRequest())
+        case .job: self = .job(try reader.readJobRequest())
         case .topologyChange: self = .topologyChange(try reader.readTopologyChange())
         case .topologyReport:
             self = .topologyReport(

@@ -20,6 +20,7 @@ extension Response {
         case topologyReport = 14
         case stopCheck = 15
         case access = 16
+        case job = 18
     }
 
     package func encoded() -> [UInt8] {
@@ -72,6 +73,9 @@ extension Response {
         case .health(let condition):
             writer.begin(.condition)
             writer.write(condition)
+        case .job(let report):
+            writer.begin(.job)
+            writer.write(report)
         case .topologyReport(let report):
             writer.begin(.topologyReport)
             writer.write(report)
@@ -123,6 +127,7 @@ extension Response {
         case .repair: self = .repair(try reader.readRepairReport())
         case .chaos: self = .chaos(try reader.readChaosReport())
         case .condition: self = .health(try reader.readNodeCondition())
+        case .job: self = .job(try reader.readJobReport())
         case .topologyReport: self = .topologyReport(try reader.readTopologyReport())
         case .stopCheck: self = .stopCheck(reasons: try reader.readStrings())
         case .access: self = .access(try reader.readAccessReport())

@@ -1,0 +1,17 @@
+package import GrepvineDistCore
+
+/// Jobs, for the command line.
+extension Client {
+    /// Sends a request about jobs to any node.
+    package func jobs(_ request: JobRequest) async throws(Failure) -> JobReport {
+        try await sendVersion8(.job(request), at: nil, timeout: nil)
+    }
+
+    /// Sends a request that names one job. Returns the job as it is afterwards, and the lease that
+    /// a claim or a checkpoint has granted.
+    package func job(_ request: JobRequest) async throws(Failure) -> (job: Job, lease: JobLease?) {
+        let report = try await jobs(request)
+        guard let job = report.jobs.first else { throw .unexpectedResponse }
+        return (job, report.lease)
+    }
+}

@@ -1,0 +1,147 @@
+/// Work that outlives a request, divided into parts that workers claim under a lease.
+///
+/// A job is a pure state machine. A node reads it from its system record, applies one method and
+/// writes it back by compare-and-set. Leases only avoid duplicate work; a fencing token keeps a
+/// worker that has lost its part from changing the record.
+package struct Job: Hashable, Sendable {
+    package enum State: String, CaseIterable, Sendable {
+        case running, completed, cancelled, failed
+    }
+
+    /// The effect of a worker's report on its lease.
+    package enum Transition: UInt8, Sendable {
+        /// Renews the lease.
+        case checkpoint
+        /// Marks the part as done.
+        case complete
+        /// Returns the part to the other workers: after a delay if the report has errors.
+        case release
+        /// Ends the job as failed, because no worker can continue it.
+        case fail
+    }
+
+    package let id: String
+    package let specification: JobSpecification
+    package let owner: JobOwner
+    package let createdAt: WallTime
+    package private(set) var updatedAt: WallTime
+    package private(set) var state: State
+    package private(set) var parts: [JobPart]
+    /// The errors by worker and code, oldest first.
+    package private(set) var errors: [JobError]
+
+    package static let leaseDuration = Duration.seconds(10)
+    package static let maxParts = 256
+    package static let maxErrors = 32
+    /// The job fails when this many consecutive attempts at one part have failed without progress,
+    /// which takes about a quarter of an hour.
+    package static let maxFailures = 32
+    /// The maximum length in bytes of an ID, and of the stored name of a worker or error code.
+    package static let maxNameLength = 64
+
+    package init(id: String, _ specification: JobSpecification, owner: JobOwner, now: WallTime) {
+        self.init(
+            id: id, specification, owner: owner, createdAt: now, updatedAt: now, state: .running,
+            parts: specification.ranges.map(JobPart.init), errors: [])
+    }
+
+    /// Creates a job from its stored fields.
+    package init(
+        id: String, _ specification: JobSpecification, owner: JobOwner, createdAt: WallTime,
+        updatedAt: WallTime, state: State, parts: [JobPart], errors: [JobError]
+    ) {
+        (self.id, self.specification, self.owner) = (id, specification, owner)
+        (self.createdAt, self.updatedAt, self.state) = (createdAt, updatedAt, state)
+        (self.parts, self.errors) = (parts, errors)
+    }
+
+    /// Returns whether the text has 1 to 64 ASCII letters, digits, hyphens and underscores.
+    package static func isValidID(_ text: String) -> Bool {
+        (1...maxNameLength).contains(text.utf8.count)
+            && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_".contains($0)) }
+    }
+
+    package var isFinished: Bool { state != .running }
+    package var counts: JobCounts { parts.reduce(JobCounts()) { $0 + $1.counts } }
+    package var doneParts: Int { parts.count { $0.state == .done } }
+
+    /// The number of bytes or partitions before the cursors of all parts.
+    package var position: Int { parts.reduce(0) { $0 + $1.cursor - $1.range.lowerBound } }
+
+    /// Returns the number of parts that need a worker.
+    package func waitingParts(at now: WallTime) -> Int {
+        isFinished ? 0 : parts.count { $0.isWaiting(at: now) }
+    }
+
+    /// Leases a part to a worker; nil if none is available now. A worker has one part at a time, so
+    /// one that has restarted or lost a reply gets its part back without waiting for the lease.
+    ///
+    /// - Parameter token: A number that no earlier claim has used.
+    package mutating func claim(by worker: String, token: UInt64, now: WallTime) -> JobLease? {
+        let worker = Self.truncated(worker, to: Self.maxNameLength)
+        guard !isFinished,
+            let index = parts.firstIndex(where: { $0.state == .claimed && $0.worker == worker })
+                ?? parts.firstIndex(where: { $0.state != .done && $0.availableAt <= now })
+        else { return nil }
+        (parts[index].state, parts[index].worker, parts[index].token) = (.claimed, worker, token)
+        parts[index].availableAt = now + Self.leaseDuration
+        parts[index].attempts += 1
+        updatedAt = now
+        return JobLease(job: id, part: index, token: token)
+    }
+
+    /// Records a worker's report. Returns whether the worker still holds the part: a report changes
+    /// nothing once the part has been claimed again, released or completed. After the job has
+    /// ended, a last report still adds its counts.
+    package mutating func record(
+        _ progress: JobProgress, _ transition: Transition, under lease: JobLease, now: WallTime
+    ) -> Bool {
+        guard parts.indices.contains(lease.part), parts[lease.part].state == .claimed,
+            parts[lease.part].token == lease.token
+        else { return false }
+        var part = parts[lease.part]
+        let cursor = min(max(progress.cursor ?? 0, part.cursor), part.range.upperBound)
+        if cursor > part.cursor || progress.counts.applied > part.counts.applied {
+            part.failures = 0
+        }
+        (part.cursor, part.counts) = (cursor, progress.counts)
+        for error in progress.errors { add(error, of: part.worker) }
+        switch transition {
+        case .checkpoint where !isFinished: part.availableAt = now + Self.leaseDuration
+        case .complete: (part.state, part.cursor) = (.done, part.range.upperBound)
+        case .release where !progress.errors.isEmpty:
+            (part.state, part.availableAt) = (.waiting, now + Self.delay(after: part.failures))
+            part.failures += 1
+        case .checkpoint, .release, .fail:
+            (part.state, part.availableAt) = (.waiting, WallTime(milliseconds: 0))
+        }
+        (parts[lease.part], updatedAt) = (part, now)
+        guard !isFinished else { return false }
+        if transition == .fail || part.failures >= Self.maxFailures { state = .failed }
+        if doneParts == parts.count { state = .completed }
+        return part.state == .claimed
+    }
+
+    /// Ends a running job. Workers notice it at their next report.
+    package mutating func cancel(now: WallTime) {
+        if !isFinished { (state, updatedAt) = (.cancelled, now) }
+    }
+
+    private mutating func add(_ error: JobError, of worker: String) {
+        var error = JobError(
+            worker: worker, code: Self.truncated(error.code, to: Self.maxNameLength),
+            message: Self.truncated(error.message, to: 300), count: error.count)
+        if let index = errors.firstIndex(where: { $0.worker == worker && $0.code == error.code }) {
+            error.count += errors.remove(at: index).count
+        }
+        errors = errors.suffix(Self.maxErrors - 1) + [error]
+    }
+
+    private static func delay(after failures: Int) -> Duration {
+        .seconds(min(30, 1 << min(failures, 5)))
+    }
+
+    private static func truncated(_ text: String, to length: Int) -> String {
+        String(decoding: text.utf8.prefix(length), as: UTF8.self)
+    }
+}

@@ -1,0 +1,95 @@
+/// A unit of a job's work, which one worker at a time claims under a lease. Repeating a part must
+/// be harmless, because a worker may continue after its lease has ended.
+package struct JobPart: Hashable, Sendable {
+    package enum State: UInt8, Sendable {
+        case waiting, claimed, done
+    }
+
+    /// The partition numbers or byte offsets that the part covers.
+    package var range: Range<Int>
+    package var state = State.waiting
+    /// The name of the worker that claimed the part last; empty before the first claim.
+    package var worker = ""
+    /// The fencing token of the last claim.
+    package var token: UInt64 = 0
+    /// The end of the lease, or of the delay after a failed attempt.
+    package var availableAt = WallTime(milliseconds: 0)
+    /// The number of claims so far.
+    package var attempts = 0
+    /// The number of consecutive attempts that failed without progress.
+    package var failures = 0
+    /// The position in `range` at which the next attempt resumes.
+    package var cursor: Int
+    package var counts = JobCounts()
+
+    package init(range: Range<Int>) { (self.range, cursor) = (range, range.lowerBound) }
+
+    /// Returns whether the part is unfinished and no worker holds a current lease on it.
+    package func isWaiting(at now: WallTime) -> Bool {
+        state == .waiting || state == .claimed && availableAt <= now
+    }
+}
+
+/// Numbers of documents, of one part or of a whole job.
+package struct JobCounts: Hashable, Sendable {
+    /// Documents that were deleted, expired or stored.
+    package var applied: Int
+    /// Matching documents that were left alone, because they had changed since the search.
+    package var skipped: Int
+    /// Documents that were invalid, or that the owner may not change.
+    package var rejected: Int
+    /// Lines that an import has read.
+    package var lines: Int
+
+    package init(applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0) {
+        (self.applied, self.skipped, self.rejected, self.lines) = (
+            applied, skipped, rejected, lines
+        )
+    }
+
+    package static func + (left: JobCounts, right: JobCounts) -> JobCounts {
+        JobCounts(
+            applied: left.applied + right.applied, skipped: left.skipped + right.skipped,
+            rejected: left.rejected + right.rejected, lines: left.lines + right.lines)
+    }
+}
+
+/// The errors with one code that one worker has reported.
+package struct JobError: Hashable, Sendable {
+    /// The name of the node or importer. `Job` fills it in from the lease.
+    package var worker: String
+    package var code: String
+    /// The message of the latest of these errors.
+    package var message: String
+    package var count: Int
+
+    package init(worker: String = "", code: String, message: String, count: Int = 1) {
+        (self.worker, self.code, self.message, self.count) = (worker, code, message, count)
+    }
+}
+
+/// A worker's claim on one part of a job.
+package struct JobLease: Hashable, Sendable {
+    package var job: String
+    /// The index in `Job.parts`.
+    package var part: Int
+    package var token: UInt64
+
+    package init(job: String, part: Int, token: UInt64) {
+        (self.job, self.part, self.token) = (job, part, token)
+    }
+}
+
+/// A worker's report on the part that it has claimed.
+package struct JobProgress: Hashable, Sendable {
+    /// The position before which all work is done; nil leaves the stored one.
+    package var cursor: Int?
+    /// The totals of the part, including those that it had when it was claimed.
+    package var counts: JobCounts
+    /// The errors since the previous report.
+    package var errors: [JobError]
+
+    package init(cursor: Int? = nil, counts: JobCounts, errors: [JobError] = []) {
+        (self.cursor, self.counts, self.errors) = (cursor, counts, errors)
+    }
+}

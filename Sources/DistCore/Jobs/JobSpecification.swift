@@ -1,0 +1,115 @@
+/// The work of a job, which is fixed when the job is created.
+package enum JobSpecification: Hashable, Sendable {
+    /// Deletes or expires the documents that match a query. The nodes claim its parts, which are
+    /// ranges of partitions.
+    case grep(GrepJob)
+    /// Loads a file. Importers claim its parts, which are ranges of bytes.
+    case importFile(ImportJob)
+
+    /// The name of the kind in listings: `delete`, `expire` or `import`.
+    package var kind: String {
+        guard case .grep(let job) = self else { return "import" }
+        return job.action == .delete ? "delete" : "expire"
+    }
+
+    /// The pattern of a grep, or the name of an imported file.
+    package var subject: String {
+        switch self {
+        case .grep(let job): job.query.pattern
+        case .importFile(let job): job.name
+        }
+    }
+
+    package var runsOnNodes: Bool { if case .grep = self { true } else { false } }
+
+    /// The partition numbers or byte offsets of each part.
+    package var ranges: [Range<Int>] {
+        let (size, step) =
+            switch self {
+            case .grep: (Partition.count, Partition.count / GrepJob.partCount)
+            case .importFile(let job):
+                (job.size, max(1, job.partSize, (job.size + Job.maxParts - 1) / Job.maxParts))
+            }
+        return stride(from: 0, to: max(1, size), by: step).map { $0..<min(size, $0 + step) }
+    }
+
+    /// Returns whether a request with this specification repeats the one that created a job.
+    package func describesSameWork(as stored: JobSpecification) -> Bool {
+        switch (self, stored) {
+        case (.grep(let new), .grep(let old)): new.query == old.query && new.action == old.action
+        case (.importFile(let new), .importFile(let old)):
+            new.size == old.size && new.fingerprint == old.fingerprint
+        default: false
+        }
+    }
+}
+
+/// A change of every document that matches a query.
+package struct GrepJob: Hashable, Sendable {
+    package enum Action: Hashable, Sendable {
+        case delete
+        /// Sets the time to live, counted from the moment at which the document is changed.
+        case expire(Duration)
+
+        /// The ACL rule that the creator needs for each key.
+        package var rule: CommandRule { self == .delete ? .delete : .expire }
+    }
+
+    package var query: GrepQuery
+    package var action: Action
+    /// The newest timestamp of a version that the job may change. If it is nil in a request, the
+    /// node chooses it as for `JobRequest.cutoff`.
+    package var cutoff: HybridTimestamp?
+    /// The number of documents that the creator counted, for showing progress.
+    package var expectedCount: Int?
+
+    /// Each part scans the nodes' segments once, so there are few of them.
+    package static let partCount = 16
+
+    package init(
+        _ query: GrepQuery, _ action: Action, cutoff: HybridTimestamp? = nil,
+        expectedCount: Int? = nil
+    ) {
+        (self.query, self.action) = (query, action)
+        (self.cutoff, self.expectedCount) = (cutoff, expectedCount)
+    }
+}
+
+/// The import of one file.
+package struct ImportJob: Hashable, Sendable {
+    /// The name of the file, for display.
+    package var name: String
+    /// The size of the file in bytes.
+    package var size: Int
+    /// A digest of the file's content and of the options, on which all importers must agree.
+    package var fingerprint: String
+    /// The preferred size of a part in bytes. It is raised if there would be more than
+    /// `Job.maxParts`. Parts end at any byte, so an importer has to find the line ends.
+    package var partSize: Int
+
+    package init(name: String, size: Int, fingerprint: String, partSize: Int) {
+        (self.name, self.size, self.fingerprint, self.partSize) = (
+            name, size, fingerprint, partSize
+        )
+    }
+}
+
+/// The user or token that created a job, and the keys that it could reach at that time.
+package struct JobOwner: Hashable, Sendable {
+    package var name: String
+    /// The generation of the account, which tells it from a later one of the same name; nil for the
+    /// certificate of the administrator or of a node.
+    package var generation: UInt64?
+    /// The keys that the job searches; nil for all keys.
+    package var searchScope: KeyScope?
+    /// The keys that the job may change; nil for all keys.
+    package var writeScope: KeyScope?
+
+    package init(name: String, generation: UInt64?) {
+        (self.name, self.generation) = (name, generation)
+    }
+
+    package func isSameAccount(as other: JobOwner) -> Bool {
+        name == other.name && generation == other.generation
+    }
+}
