@@ -27,6 +27,8 @@ package struct Node: ~Copyable {
     let directClientHandler = DirectClientHandler()
     /// Runs atomic commands, scripts and transactions with Paxos (rules C1–C5).
     var atomicCommands = AtomicCommandCoordinator()
+    /// Coordinates batches of documents.
+    var ingest = IngestQueue()
     /// Coordinates FLUSHALL.
     var flushes = FlushCoordinator()
     /// Delivers Pub/Sub messages and keyspace notifications.
@@ -181,6 +183,7 @@ package struct Node: ~Copyable {
             access.logins.cancel(session)
             greps.closeStreams(of: session, &context)
             cancelWaitingReads(of: session)
+            cancelIngest(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
             pubSub.subscriptions.removeAll(of: session)
         case .resolved(let name, let addresses):
@@ -303,7 +306,7 @@ package struct Node: ~Copyable {
     package var nextWake: Instant {
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
-        next = min(next, reads.hedging.nextDeadline)
+        next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
         next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
         next = min(next, min(recovery.moves.resumeAt, nextRebalanceStep))
         return min(
@@ -329,6 +332,7 @@ package struct Node: ~Copyable {
             dispatch(deadline)
             dispatchEvents()
         }
+        advanceIngest()
         reads.hedgeIfDue(&context, &replica)
         clockSync.pollPeers(&context, &replica)
         dispatchEvents()

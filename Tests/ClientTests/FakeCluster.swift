@@ -64,6 +64,7 @@ struct FakeCluster {
         case .topology: .topology(topology)
         case .members: .members([])
         case .settings: .settings([SettingReport(name: "name", value: name, origin: "default")])
+        case .ingest: .ingested(IngestResult())
         case .job, .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos, .health,
             .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access:
             .failure(Failure(.badRequest, "not here"))

@@ -61,7 +61,7 @@ struct FastPathTests {
                 let value = Array("newer".utf8)
                 value.withUnsafeBytes {
                     _ = node.replica.mergeAsSoleOwner(
-                        bytes, hash, value: $0, expiry: nil, &node.context)
+                        bytes, hash, value: $0, .bytes, expiry: nil, &node.context)
                 }
             }
         }

@@ -18,6 +18,7 @@ struct RPCAccessTests {
         case .delete: .delete(key, nil)
         case .expire: .expire(key, .after(.seconds(60)), nil)
         case .atomic: .atomic(key, AtomicCommand("incrby", "1"))
+        case .ingest: .ingest(IngestBatch(prefix: key.bytes, keys: .generated(stem: [])))
         case .flush: .flush
         case .grep: .grep(GrepQuery("needle"))
         case .grepNext: .grepNext(stream: 1)

@@ -35,6 +35,7 @@ package struct JSONTokenizer {
     private let maxDepth: Int
     private let options: Options
     private var index = 0
+    private var end: Int
     private var depth = 0
     /// True between an opening bracket and the first item, where no comma is expected.
     private var isAtFirstItem = false
@@ -46,6 +47,12 @@ package struct JSONTokenizer {
         self.bytes = bytes
         self.maxDepth = maxDepth
         self.options = options
+        end = bytes.count
+    }
+
+    /// Starts on another JSON text, which occupies `text` in the same buffer.
+    mutating func restart(at text: Range<Int>) {
+        (index, end, depth, isAtFirstItem) = (text.lowerBound, text.upperBound, 0, false)
     }
 
     /// Reads a scalar, or the opening bracket of a container.
@@ -87,7 +94,7 @@ package struct JSONTokenizer {
     /// Checks that only whitespace follows the top-level value.
     package mutating func finish() throws(JSONError) {
         skipWhitespace()
-        guard index == bytes.count else { throw failure("unexpected characters after the value") }
+        guard index == end else { throw failure("unexpected characters after the value") }
     }
 
     /// The unescaped content of the string or member name that was just read.
@@ -108,6 +115,30 @@ package struct JSONTokenizer {
             }
         }
         return content
+    }
+
+    /// Returns whether `string` equals `text`. It allocates only if there are escape sequences.
+    func stringEquals(_ text: [UInt8]) -> Bool {
+        let start = range.lowerBound + 1
+        // The content can differ from the raw bytes only from the first backslash on.
+        for offset in 0..<range.count - 2 {
+            let byte = bytes[start + offset]
+            if byte == UInt8(ascii: "\\") { return string == text }
+            guard offset < text.count, byte == text[offset] else { return false }
+        }
+        return range.count - 2 == text.count
+    }
+
+    /// Appends `string` to `output`. It allocates only if there are escape sequences.
+    func appendString(to output: inout [UInt8]) {
+        let raw = bytes[range.lowerBound + 1..<range.upperBound - 1]
+        if raw.contains(UInt8(ascii: "\\")) { output += string } else { output += raw }
+    }
+
+    /// Appends the text of the number that was just read, unless it has a fraction or an exponent.
+    func appendInteger(to output: inout [UInt8]) {
+        let text = bytes[range]
+        if text.dropFirst().allSatisfy({ $0 &- UInt8(ascii: "0") < 10 }) { output += text }
     }
 
     /// The number that was just read. It is infinite if it exceeds the range of `Double`.
@@ -148,7 +179,7 @@ package struct JSONTokenizer {
     }
 
     private mutating func literal(_ text: String, _ token: Token) throws(JSONError) -> Token {
-        guard bytes[index...].starts(with: text.utf8) else { throw failure("expected a value") }
+        guard bytes[index..<end].starts(with: text.utf8) else { throw failure("expected a value") }
         index += text.utf8.count
         return token
     }
@@ -174,7 +205,9 @@ package struct JSONTokenizer {
     private mutating func scanString() throws(JSONError) {
         let start = index
         index += 1
-        while let byte = peek {
+        while true {
+            skipPlainCharacters()
+            guard let byte = peek else { break }
             guard byte >= 0x20 else { throw failure("unescaped control character in a string") }
             index += 1
             if byte == UInt8(ascii: "\"") {
@@ -184,6 +217,21 @@ package struct JSONTokenizer {
             if byte == UInt8(ascii: "\\") { _ = try escape() }
         }
         throw failure("unterminated string")
+    }
+
+    /// Moves towards the next quote, backslash or control character, eight bytes at a time.
+    @inline(__always)
+    private mutating func skipPlainCharacters() {
+        var position = index
+        while position + 8 <= end {
+            let word = unsafe bytes.span.bytes.loadUInt64(position).littleEndian
+            let special =
+                word.bytes(below: 0x20) | word.bytes(equalTo: UInt8(ascii: "\""))
+                | word.bytes(equalTo: UInt8(ascii: "\\"))
+            position += special.trailingZeroBitCount / 8
+            if special != 0 { break }
+        }
+        index = position
     }
 
     /// Reads the rest of an escape sequence, after its backslash.
@@ -206,7 +254,7 @@ package struct JSONTokenizer {
     private mutating func unicodeEscape() throws(JSONError) -> Unicode.Scalar {
         let first = try codeUnit()
         if let scalar = Unicode.Scalar(first) { return scalar }
-        let end = index
+        let afterFirst = index
         if first < 0xdc00, skip(UInt8(ascii: "\\")), skip(UInt8(ascii: "u")) {
             let second = try codeUnit()
             if second & 0xfc00 == 0xdc00,
@@ -216,7 +264,7 @@ package struct JSONTokenizer {
             }
         }
         guard options.contains(.loneSurrogates) else { throw failure("unpaired UTF-16 surrogate") }
-        index = end
+        index = afterFirst
         return "\u{fffd}"
     }
 
@@ -246,20 +294,22 @@ package struct JSONTokenizer {
     /// Returns false, without moving, unless a complete and permitted comment starts here.
     private mutating func skipComment() -> Bool {
         guard options.contains(.comments) else { return false }
-        let rest = bytes[index...]
+        let rest = bytes[index..<end]
         if rest.starts(with: "//".utf8) {
-            index = rest.firstIndex(of: UInt8(ascii: "\n")) ?? bytes.count
+            index = rest.firstIndex(of: UInt8(ascii: "\n")) ?? end
             return true
         }
         guard rest.starts(with: "/*".utf8),
-            let end = rest.indices.dropFirst(2).first(where: { rest[$0...].starts(with: "*/".utf8) }
+            let close = rest.indices.dropFirst(2).first(where: {
+                rest[$0...].starts(with: "*/".utf8)
+            }
             )
         else { return false }
-        index = end + 2
+        index = close + 2
         return true
     }
 
-    private var peek: UInt8? { index < bytes.count ? bytes[index] : nil }
+    private var peek: UInt8? { index < end ? bytes[index] : nil }
 
     private mutating func skip(_ byte: UInt8) -> Bool {
         guard peek == byte else { return false }

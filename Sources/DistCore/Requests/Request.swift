@@ -45,6 +45,9 @@ package enum Request: Hashable, Sendable {
     indirect case job(JobRequest)
     /// Lists or changes users and tokens. A front end passes it to `Node.submit` with its caller.
     case access(AccessRequest)
+    /// Validates and stores documents. After a failure some may be stored, and the batch can be
+    /// repeated.
+    indirect case ingest(IngestBatch)
     /// Reads or writes a system record. Only code inside a node sends this; it has no encoding.
     indirect case systemRecord(SystemRecordRequest)
 }
@@ -56,6 +59,7 @@ extension Request {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange: false
         case .job(let request): request.isRepeatable
+        case .ingest: false
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
         case .atomic(_, let command): command.isCollectionRead
@@ -101,6 +105,7 @@ package enum Response: Hashable, Sendable {
     case stopCheck(reasons: [String])
     indirect case job(JobReport)
     indirect case access(AccessReport)
+    indirect case ingested(IngestResult)
     case failure(Failure)
 }
 

@@ -7,6 +7,9 @@ extension Caller {
         isUnrestricted ? nil : permissions.scope(for: rule)
     }
 
+    /// The keys that the caller's documents may have; nil for all keys.
+    package var ingestScope: KeyScope? { permissions.isUnrestricted ? nil : permissions.settable }
+
     /// The restriction that every grep of the caller must carry; nil if it needs none.
     package var grepRestriction: GrepRestriction? {
         let scope = scope(for: .grep)

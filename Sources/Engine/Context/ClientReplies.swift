@@ -8,6 +8,7 @@ package struct ClientReplies: ~Copyable {
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = PerKeySequencer()
+    var ingest = IngestReplies()
     package var budget = ReplyBudget()
     /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
     /// runtime has taken the effects.
@@ -19,6 +20,7 @@ package struct ClientReplies: ~Copyable {
 
     mutating func add(_ response: Response, to id: RequestID, in effects: inout [NodeEffect]) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: response.version) }
+        if id.session == RequestID.ingestSession { return ingest.add(response, to: id.number) }
         var id = id
         id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
@@ -32,6 +34,7 @@ package struct ClientReplies: ~Copyable {
     mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
     {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
+        if id.session == RequestID.ingestSession { return ingest.written.append(id.number) }
         budget.release(id, replySize: 0)
         fastPath.append(kind, to: id)
     }

@@ -9,11 +9,12 @@ extension WritePath {
     /// Maximum value size on the fast path, in bytes. Larger values gain nothing from batching.
     static let maxFastPathValueSize = 64 << 10
 
-    /// Starts a Redis SET at QUORUM on the fast path. Returns false, without side effects, if the
-    /// write must take the general path.
+    /// Starts a Redis SET or the write of a document at QUORUM on the fast path. Returns false,
+    /// without side effects, if the write must take the general path.
     mutating func begin(
         setting key: UnsafeRawBufferPointer, _ hash: KeyHash, to value: UnsafeRawBufferPointer,
-        expiry: WallTime?, level: Consistency?, _ id: RequestID, _ context: inout NodeContext
+        contentType: ContentType = .bytes, expiry: WallTime?, level: Consistency?, _ id: RequestID,
+        _ context: inout NodeContext
     ) -> Bool {
         guard (level ?? context.configuration.writeConsistency) == .quorum,
             context.time.canAssignVersions,
@@ -23,7 +24,7 @@ extension WritePath {
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key.bytes)
         guard context.replies.order.isIdle(id.keyOrderTicket) else { return false }
         let source = RecordWriter.Source(
-            key: key, version: .zero, kind: .value, expiry: expiry, contentType: .bytes,
+            key: key, version: .zero, kind: .value, expiry: expiry, contentType: contentType,
             partition: hash.partition, value: value)
         let end = context.operationDeadline
         guard begin(source, hash, id, until: end, usesFastReply: true, &context) else {

@@ -90,6 +90,7 @@ package struct NodeMetrics: Sendable {
     package var grep = GrepMetrics()
     package var rebalance = RebalanceMetrics()
     package var access = AccessMetrics()
+    package var ingest = IngestMetrics()
     package var httpRequests: UInt64 = 0
     /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
     /// of its directory.

@@ -10,6 +10,7 @@ package enum PrometheusRenderer {
         requests(node.metrics, &report)
         store(node.store.statistics, ownedKeys: node.ownedKeys, &report)
         evictions(node, &report)
+        ingest(node, &report)
         replyBudget(node, &report)
         cluster(node, &report)
         hints(node, &report)

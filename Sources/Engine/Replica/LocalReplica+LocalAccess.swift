@@ -68,17 +68,19 @@ extension LocalReplica {
     /// Writes a value if this node is the only owner of the key.
     mutating func writeLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, expiry: WallTime?, level: Consistency?,
-        _ context: inout NodeContext
+        value: UnsafeRawBufferPointer, contentType: ContentType = .bytes, expiry: WallTime?,
+        level: Consistency?, _ context: inout NodeContext
     ) -> LocalWrite {
         guard Key.isValid(key), value.count <= context.limits.maxValueSize
         else {
             return .needsCoordinator
         }
         guard context.isSoleOwner else {
-            return writeSingleReplica(key, partition, hash, value: value, expiry: expiry, &context)
+            return writeSingleReplica(
+                key, partition, hash, value: value, contentType, expiry: expiry, &context)
         }
-        let outcome = mergeAsSoleOwner(key, hash, value: value, expiry: expiry, &context)
+        let outcome = mergeAsSoleOwner(
+            key, hash, value: value, contentType, expiry: expiry, &context)
         switch outcome {
         case .accepted, .identical:
             context.metrics.requests += 1
@@ -135,7 +137,8 @@ extension LocalReplica {
     /// tombstone purge horizon.
     private mutating func writeSingleReplica(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash,
-        value: UnsafeRawBufferPointer, expiry: WallTime?, _ context: inout NodeContext
+        value: UnsafeRawBufferPointer, _ contentType: ContentType, expiry: WallTime?,
+        _ context: inout NodeContext
     ) -> LocalWrite {
         guard context.isUnreplicated(partition), context.isOwner(of: partition),
             partitions.countsForQuorum(partition),
@@ -143,7 +146,7 @@ extension LocalReplica {
         else { return .needsCoordinator }
         let source = RecordWriter.Source(
             key: key, version: context.clock.next(at: context.now.wall), kind: .value,
-            expiry: expiry, contentType: .bytes, partition: partition, value: value)
+            expiry: expiry, contentType: contentType, partition: partition, value: value)
         let reply = withUnsafeTemporaryAllocation(byteCount: source.size, alignment: 8) { bytes in
             let start = bytes.baseAddress.unsafelyUnwrapped
             RecordWriter.write(source, at: start, withChecksum: false)

@@ -153,11 +153,11 @@ extension LocalReplica {
     @inline(__always)
     mutating func mergeAsSoleOwner(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, value: UnsafeRawBufferPointer,
-        expiry: WallTime?, _ context: inout NodeContext
+        _ contentType: ContentType, expiry: WallTime?, _ context: inout NodeContext
     ) -> MergeOutcome {
         store.merge(
             key: key, hash: hash, version: context.clock.next(at: context.now.wall), kind: .value,
-            expiry: expiry, contentType: .bytes, value: value)
+            expiry: expiry, contentType: contentType, value: value)
     }
 
     /// Stores all records or none, and ends their promises. The caller checks the purge horizons.

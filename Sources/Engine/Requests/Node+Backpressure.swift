@@ -47,6 +47,7 @@ extension Node {
     package func expectedBytes(_ request: Request) -> Int? {
         switch request {
         case .set(_, let value, _, _, _, _): value.count
+        case .ingest(let batch): batch.documents.size
         case .atomic(_, let command) where command.isCollectionRead:
             command.size + CollectionPageRequest.maxPageSize
         case .atomic(let key, let operation):

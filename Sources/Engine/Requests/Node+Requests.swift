@@ -153,6 +153,7 @@ extension Node {
                 return context.reply(.failure(notReadyFailure), to: id)
             }
             greps.begin(query, id, deadline: deadline, &context, replica)
+        case .ingest(let batch): begin(batch, id, deadline: deadline)
         case .grepNext(let stream): greps.next(stream, id, &context)
         case .grepCancel(let stream): greps.cancel(stream, id, &context)
         case .topology:

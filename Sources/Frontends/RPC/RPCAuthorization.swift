@@ -49,6 +49,9 @@ struct RPCAuthorization {
             query.restriction = caller.grepRestriction
             request = .grep(query)
             hasStartedGrep = true
+        } else if case .ingest(var batch) = request {
+            batch.scope = caller.ingestScope
+            request = .ingest(batch)
         } else if let action = request.auditedAction {
             node.audit(action, by: caller)
         }

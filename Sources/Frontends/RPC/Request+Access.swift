@@ -12,6 +12,8 @@ extension Request {
         case .delete(let key, _, _): Operation(.delete, key, .write)
         case .expire(let key, _, _): Operation(.expire, key, .write)
         case .atomic(let key, let command): command.operation(on: key)
+        // The node checks the key of each document against the scope of the batch.
+        case .ingest: Operation(.set)
         case .flush: Operation(.flushAll, onAllKeys: .write)
         case .grep, .grepNext, .grepCancel: Operation(.grep)
         case .topology: Operation(.clusterSlots)
@@ -35,6 +37,7 @@ extension Request {
     var auditedAction: String? {
         switch self {
         case .flush: "flush all keys"
+        case .ingest: nil
         case .topologyChange(.join): "admit the waiting nodes"
         case .topologyChange(.leave(let names)): "leave: " + names.joined(separator: " ")
         case .topologyChange(.remove(let names, let force)):

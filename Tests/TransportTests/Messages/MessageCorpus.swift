@@ -50,6 +50,7 @@ enum MessageCorpus {
         .topologyChange(.remove(["n3"], force: true)),
         .topologyChange(.set(name: "replicas", value: "5")), .topologyReport(after: nil),
         .topologyReport(after: .remove([], force: false)), .stopCheck(["n1"]),
+        .ingest(IngestBatch(prefix: [], keys: .generated(stem: [0x61]))), .ingest(ingestBatch),
         .chaos(.show), .chaos(.heal(peer: nil)), .chaos(.heal(peer: "n2")),
         .chaos(.set(.none, peer: nil, .incoming, duration: nil)),
         .chaos(.set(faults, peer: "n2", .both, duration: .milliseconds(1500))),
@@ -113,9 +114,21 @@ enum MessageCorpus {
             .health(NodeHealth()), .health(health),
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .topologyReport(topologyReport), .stopCheck(reasons: []), .stopCheck(reasons: ["no"]),
+            .ingested(IngestResult(stored: 2, rejected: 1, errors: [ingestError])),
             .chaos(ChaosReport()), .chaos(chaos),
             .settings([SettingReport(name: "replicas", value: "3", origin: "flag --replicas")]),
         ] + failures.map(Response.failure)
+
+    static let ingestError = IngestError(line: 3, code: "missing-key", reason: "no id")
+
+    static let ingestBatch: IngestBatch = {
+        var batch = IngestBatch(
+            prefix: Array("logs/".utf8), keys: .field(Array("id".utf8)),
+            expiration: .after(.seconds(5)), consistency: .all, acceptsRecords: true)
+        batch.documents.append(Array(#"{"id":1}"#.utf8), line: 1, ordinal: 0)
+        batch.documents.append(Array("{}".utf8), line: 3, ordinal: 1 << 40)
+        return batch
+    }()
 
     static let topologyReport: TopologyReport = {
         var report = TopologyReport(

@@ -26,6 +26,7 @@ extension Request {
         case topologyReport = 19
         case stopCheck = 20
         case access = 21
+        case ingest = 22
         case job = 23
 
         /// The length of the request's msgpack array, including the opcode.
@@ -33,6 +34,7 @@ extension Request {
             switch self {
             case .get, .delete, .expire: 4
             case .set: 7
+            case .ingest: 2
             case .atomic: 3
             case .job: 2
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
@@ -107,6 +109,9 @@ extension Request {
             writer.begin(.access)
             writer.write(request)
         case .systemRecord: preconditionFailure("a request for a system record is never sent")
+        case .ingest(let batch):
+            writer.begin(.ingest)
+            writer.write(batch)
         case .stopCheck(let names):
             writer.begin(.stopCheck)
             writer.write(strings: names)
@@ -165,6 +170,7 @@ extension Request {
         case .topologyReport:
             self = .topologyReport(
                 after: try reader.readNilIfPresent() ? nil : try reader.readTopologyChange())
+        case .ingest: self = .ingest(try reader.readIngestBatch())
         case .access: self = .access(try reader.readAccessRequest())
         case .stopCheck: self = .stopCheck(try reader.readStrings())
         }

@@ -20,6 +20,7 @@ extension Response {
         case topologyReport = 14
         case stopCheck = 15
         case access = 16
+        case ingested = 17
         case job = 18
     }
 
@@ -79,6 +80,9 @@ extension Response {
         case .topologyReport(let report):
             writer.begin(.topologyReport)
             writer.write(report)
+        case .ingested(let result):
+            writer.begin(.ingested)
+            writer.write(result)
         case .stopCheck(let reasons):
             writer.begin(.stopCheck)
             writer.write(strings: reasons)
@@ -129,6 +133,7 @@ extension Response {
         case .condition: self = .health(try reader.readNodeCondition())
         case .job: self = .job(try reader.readJobReport())
         case .topologyReport: self = .topologyReport(try reader.readTopologyReport())
+        case .ingested: self = .ingested(try reader.readIngestResult())
         case .stopCheck: self = .stopCheck(reasons: try reader.readStrings())
         case .access: self = .access(try reader.readAccessReport())
         case .failure: self = .failure(try reader.readFailure())

@@ -1,0 +1,223 @@
+/// An incremental splitter of NDJSON or a JSON array into batches of documents. It finds only the
+/// boundaries; the node that writes a document validates it. The result does not depend on how the
+/// input is divided among the calls of `append`.
+///
+/// Lines end with LF or CRLF, the last one may have no end, and blank lines are skipped. An input
+/// whose first character is `[` is an array. The splitter holds the batches that have not been
+/// taken and at most `maxDocumentSize` bytes of an unfinished document.
+package struct DocumentSplitter: Sendable {
+    /// A run of consecutive documents.
+    package struct Batch: Sendable {
+        package var documents = DocumentBuffer()
+        /// The errors that the splitter found, such as oversized documents.
+        package var rejections = IngestResult()
+        /// The offset in the input up to which this batch and the earlier ones cover it.
+        package var endOffset: UInt64 = 0
+        /// The number of the line that starts at `endOffset`.
+        package var nextLine = 1
+    }
+
+    private enum State {
+        /// Nothing but whitespace has been read since the start or since the end of an array.
+        case undecided
+        case lines
+        case array
+    }
+
+    /// A batch is closed when it reaches this size in bytes, or this number of documents.
+    package static let batchSize = 256 << 10
+    package static let batchCount = 4096
+
+    private let maxDocumentSize: Int
+    private var state: State
+    private var current = Batch()
+    private var ready: [Batch] = []
+    /// The offset of the next byte of input.
+    private var offset: UInt64
+    private var line: Int
+    /// The offset of the unfinished document, and its length including any discarded bytes.
+    private var documentOffset: UInt64 = 0
+    private var documentLength = 0
+    private var element = ArrayElementScanner()
+    private var followsComma = false
+
+    /// - Parameters:
+    ///   - offset: The position of the first byte in a larger input; it must start a line.
+    ///   - line: The number of the first line.
+    ///   - acceptsArrays: False if the input is known to be NDJSON.
+    package init(
+        maxDocumentSize: Int, offset: UInt64 = 0, line: Int = 1, acceptsArrays: Bool = true
+    ) {
+        (self.maxDocumentSize, self.offset, self.line) = (maxDocumentSize, offset, line)
+        state = acceptsArrays ? .undecided : .lines
+    }
+
+    package mutating func append(_ input: [UInt8]) {
+        unsafe input.withUnsafeBytes { unsafe append($0) }
+    }
+
+    package mutating func append(_ input: UnsafeRawBufferPointer) {
+        var rest = unsafe input
+        while unsafe !rest.isEmpty {
+            let count =
+                switch state {
+                case .undecided: unsafe detectFormat(rest)
+                case .lines: unsafe readLine(rest)
+                case .array: unsafe readElement(rest)
+                }
+            unsafe rest = UnsafeRawBufferPointer(rebasing: rest[count...])
+        }
+    }
+
+    /// Ends the input and closes the last batch.
+    package mutating func finish() {
+        if documentLength > 0 { endDocument(endsLine: false) }
+        if state == .array { reject(IngestError.invalidJSON, "the array has no closing bracket") }
+        state = .lines
+        (current.endOffset, current.nextLine) = (offset, line)
+        flush()
+    }
+
+    /// Closes the current batch although it is not full, unless it is empty.
+    package mutating func flush() {
+        guard !current.documents.isEmpty || current.rejections.rejected > 0 else { return }
+        var next = Batch()
+        next.documents.bytes += current.documents.bytes[current.documents.size...]
+        current.documents.bytes.removeLast(next.documents.bytes.count)
+        ready.append(current)
+        current = next
+    }
+
+    package var hasBatch: Bool { !ready.isEmpty }
+
+    /// Removes and returns the oldest closed batch.
+    package mutating func nextBatch() -> Batch? { ready.isEmpty ? nil : ready.removeFirst() }
+
+    // Each of the three readers returns the number of bytes that it has consumed.
+
+    private mutating func detectFormat(_ input: UnsafeRawBufferPointer) -> Int {
+        let byte = unsafe input[0]
+        if byte == UInt8(ascii: "[") {
+            (state, followsComma) = (.array, false)
+            // Blank lines before the first array do not count as elements.
+            if documentOffset == 0 { line = 1 }
+        } else if !Self.isWhitespace(byte) {
+            state = .lines
+            return 0
+        } else if byte == UInt8(ascii: "\n"), documentOffset == 0 {
+            line += 1
+        }
+        offset += 1
+        return 1
+    }
+
+    private mutating func readLine(_ input: UnsafeRawBufferPointer) -> Int {
+        let end = unsafe Self.firstNewline(in: input.bytes)
+        unsafe extendDocument(UnsafeRawBufferPointer(rebasing: input[..<end]))
+        guard end < input.count else { return end }
+        offset += 1
+        endDocument(endsLine: true)
+        return end + 1
+    }
+
+    private mutating func readElement(_ input: UnsafeRawBufferPointer) -> Int {
+        let end = unsafe element.findEnd(in: input.bytes)
+        unsafe extendDocument(UnsafeRawBufferPointer(rebasing: input[..<end]))
+        guard end < input.count else { return end }
+        offset += 1
+        let isLast = unsafe input[end] == UInt8(ascii: "]")
+        if documentLength > 0 || followsComma || !isLast {
+            if documentLength == 0 { reject(IngestError.invalidJSON, "an element is missing") }
+            endDocument(endsLine: true)
+        }
+        followsComma = !isLast
+        if isLast { state = .undecided }
+        return end + 1
+    }
+
+    /// Adds bytes to the unfinished document, without any whitespace before its first character.
+    private mutating func extendDocument(_ input: UnsafeRawBufferPointer) {
+        var start = 0
+        if documentLength == 0 {
+            while start < input.count, Self.isWhitespace(unsafe input[start]) { start += 1 }
+            if start < input.count { documentOffset = offset + UInt64(start) }
+        }
+        offset += UInt64(input.count)
+        // One more byte is kept, for the CR of a line that has the maximum size.
+        let kept = min(input.count - start, max(0, maxDocumentSize + 1 - documentLength))
+        unsafe current.documents.bytes.append(
+            contentsOf: UnsafeRawBufferPointer(rebasing: input[start..<start + kept]))
+        documentLength += input.count - start
+    }
+
+    private mutating func endDocument(endsLine: Bool) {
+        let start = current.documents.size
+        var length = documentLength
+        if length <= maxDocumentSize + 1 {
+            while length > 0, Self.isWhitespace(current.documents.bytes[start + length - 1]) {
+                length -= 1
+            }
+        }
+        if length > maxDocumentSize {
+            reject(
+                IngestError.tooLarge,
+                "the document exceeds the limit of \(maxDocumentSize) bytes (max-value-size)")
+        } else if length > 0 {
+            current.documents.addDocument(length: length, line: line, ordinal: documentOffset)
+        }
+        let excess = current.documents.bytes.count - current.documents.size
+        if excess > 0 { current.documents.bytes.removeLast(excess) }
+        documentLength = 0
+        if endsLine { line += 1 }
+        (current.endOffset, current.nextLine) = (offset, line)
+        if current.documents.size >= Self.batchSize || current.documents.count >= Self.batchCount {
+            flush()
+        }
+    }
+
+    private mutating func reject(_ code: String, _ reason: String) {
+        current.rejections.reject(IngestError(line: line, code: code, reason: reason))
+    }
+
+    private static func isWhitespace(_ byte: UInt8) -> Bool {
+        byte <= 0x20 && (byte == 0x20 || byte == 0x0a || byte == 0x0d || byte == 0x09)
+    }
+
+    /// Returns the position of the first LF, or the length of the input if it has none.
+    private static func firstNewline(in input: RawSpan) -> Int {
+        var index = 0
+        while index + 8 <= input.byteCount, input.loadUInt64(index).bytes(equalTo: 0x0a) == 0 {
+            index += 8
+        }
+        while index < input.byteCount, input[index] != 0x0a { index += 1 }
+        return index
+    }
+}
+
+/// The state of the search for the comma or bracket that ends an element of an array.
+private struct ArrayElementScanner {
+    private var depth = 0
+    private var isInString = false
+    private var isEscaped = false
+
+    /// Returns the position of the delimiter, or the length of the input if it has none.
+    mutating func findEnd(in input: RawSpan) -> Int {
+        for index in 0..<input.byteCount {
+            let byte = input[index]
+            if isInString {
+                isInString = isEscaped || byte != UInt8(ascii: "\"")
+                isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+                continue
+            }
+            switch byte {
+            case UInt8(ascii: "\""): isInString = true
+            case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
+            case UInt8(ascii: ",") where depth == 0, UInt8(ascii: "]") where depth == 0:
+                return index
+            case UInt8(ascii: "}"), UInt8(ascii: "]"): depth = max(0, depth - 1)
+            default: break
+            }
+        }
+        return input.byteCount
+    }
+}

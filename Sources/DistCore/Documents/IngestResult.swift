@@ -1,0 +1,63 @@
+/// The numbers of documents that were stored and rejected, and the first reasons for rejection.
+package struct IngestResult: Hashable, Sendable {
+    /// The maximum length of `errors`. Some log shippers read no more than 4 KiB of a reply.
+    package static let maxErrors = 10
+
+    /// The number of documents that reached the consistency level, including those that a later
+    /// document with the same key replaced.
+    package var stored: Int
+    package var rejected: Int
+    /// The errors with the lowest line numbers, in ascending order.
+    package private(set) var errors: [IngestError] = []
+
+    package init(stored: Int = 0, rejected: Int = 0, errors: [IngestError] = []) {
+        (self.stored, self.rejected) = (stored, rejected)
+        for error in errors { insert(error) }
+    }
+
+    package mutating func reject(_ error: IngestError) {
+        rejected += 1
+        insert(error)
+    }
+
+    /// Adds the result of other documents of the same input.
+    package mutating func add(_ other: IngestResult) {
+        stored += other.stored
+        rejected += other.rejected
+        for error in other.errors { insert(error) }
+    }
+
+    private mutating func insert(_ error: IngestError) {
+        let position = errors.firstIndex { $0.line > error.line } ?? errors.count
+        guard position < Self.maxErrors else { return }
+        errors.insert(error, at: position)
+        if errors.count > Self.maxErrors { errors.removeLast() }
+    }
+}
+
+/// The reason why one document was rejected. Sending the document again would not help.
+package struct IngestError: Error, Hashable, Sendable {
+    /// The maximum length of a reason in bytes, apart from an ellipsis.
+    package static let maxReasonLength = 160
+
+    /// The line of NDJSON, or the position in a JSON array, counted from 1.
+    package let line: Int
+    /// A stable code: one of the constants below, or that of a `SchemaViolation`.
+    package let code: String
+    package let reason: String
+
+    package init(line: Int, code: String, reason: String) {
+        (self.line, self.code) = (line, code)
+        let kept = reason.utf8.prefix(Self.maxReasonLength)
+        self.reason =
+            kept.count == reason.utf8.count ? reason : String(decoding: kept, as: UTF8.self) + "…"
+    }
+
+    package static let invalidJSON = "invalid-json"
+    package static let notAnObject = "not-an-object"
+    package static let missingKey = "missing-key"
+    package static let invalidKey = "invalid-key"
+    package static let invalidRecord = "invalid-record"
+    package static let tooLarge = Failure.Code.tooLarge.rawValue
+    package static let permissionDenied = Failure.Code.permissionDenied.rawValue
+}

@@ -1,0 +1,96 @@
+import GrepvineDistCore
+
+/// A batch of documents whose writes a node coordinates.
+final class RunningIngest {
+    /// The number of low bits that hold the document's index in the request number of its write.
+    static let indexBits: UInt64 = 16
+
+    let id: UInt64
+    let request: RequestID
+    let batch: IngestBatch
+    /// The time after which no further write starts.
+    let deadline: Instant
+    /// The index of the next document to start.
+    var next = 0
+    /// The number of writes that have started and have no reply.
+    var pendingWrites = 0
+    var result = IngestResult()
+    /// The first failure of a write. It fails the batch.
+    var failure: Failure?
+    /// The last document for each key that already had a write in flight. These start after the
+    /// other documents, so a batch writes a key at most twice however often the key occurs.
+    var deferred: [Key: (index: Int, write: Request)] = [:]
+
+    init(id: UInt64, _ batch: IngestBatch, _ request: RequestID, deadline: Instant) {
+        (self.id, self.batch, self.request, self.deadline) = (id, batch, request, deadline)
+    }
+
+    var hasUnstartedDocuments: Bool { failure == nil && next < batch.documents.count }
+
+    func writeID(of index: Int) -> RequestID {
+        RequestID(session: RequestID.ingestSession, number: id << Self.indexBits | UInt64(index))
+    }
+}
+
+/// The batches of documents that a node has accepted and not yet answered. Their writes start in
+/// the order of arrival and share one session, so `PerKeySequencer` keeps those of a key in order.
+struct IngestQueue {
+    /// The maximum number of writes in flight. It leaves most of the fast path to other clients.
+    static let maxPendingWrites = 8192
+    /// The maximum number of documents that one turn of the event loop starts.
+    static let sliceCount = 2048
+    /// The size in bytes after which a turn of the event loop starts no further document.
+    static let sliceSize = 512 << 10
+    /// How long a batch may take to start all of its writes.
+    static let timeout = Duration.seconds(30)
+
+    private(set) var batches: [RunningIngest] = []
+    /// The total size of the batches in bytes.
+    private(set) var bytes = 0
+    var pendingWrites = 0
+    /// The time at which this node last generated a key stem, in 1/65,536 of a millisecond.
+    var lastStemTime: UInt64 = 0
+    private var lastID: UInt64 = 0
+
+    /// The oldest batch that has documents to start.
+    var current: RunningIngest? { batches.first { $0.hasUnstartedDocuments } }
+
+    mutating func append(_ batch: IngestBatch, _ request: RequestID, deadline: Instant) {
+        lastID += 1
+        batches.append(RunningIngest(id: lastID, batch, request, deadline: deadline))
+        bytes += batch.documents.size
+    }
+
+    /// Returns the batch to which a write belongs.
+    func batch(ofWrite number: UInt64) -> RunningIngest? {
+        batches.first { $0.id == number >> RunningIngest.indexBits }
+    }
+
+    /// Removes and returns the batches that have nothing to start and no write in flight.
+    mutating func takeFinished() -> [RunningIngest] {
+        let finished = batches.filter { !$0.hasUnstartedDocuments && $0.pendingWrites == 0 }
+        guard !finished.isEmpty else { return [] }
+        batches.removeAll { !$0.hasUnstartedDocuments && $0.pendingWrites == 0 }
+        for run in finished { bytes -= run.batch.documents.size }
+        return finished
+    }
+}
+
+/// The replies to the writes of ingest, until `Node.advanceIngest` counts them.
+struct IngestReplies {
+    /// The request numbers of the writes that reached their consistency level.
+    var written: [UInt64] = []
+    var failed: [(number: UInt64, failure: Failure)] = []
+
+    var isEmpty: Bool { written.isEmpty && failed.isEmpty }
+
+    mutating func add(_ response: Response, to number: UInt64) {
+        guard case .failure(let failure) = response else { return written.append(number) }
+        failed.append((number, failure))
+    }
+}
+
+extension RequestID {
+    /// The session of the writes that a node starts for batches of documents.
+    static let ingestSession = UInt64.max - 22
+}

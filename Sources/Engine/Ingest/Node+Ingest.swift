@@ -1,0 +1,110 @@
+import GrepvineDistCore
+
+/// Coordinates batches of documents (design decision 0080): admission, scheduling and replies.
+extension Node {
+    /// Returns a stem for generated keys that no node has used before. Stems sort by time.
+    package mutating func nextKeyStem() -> [UInt8] {
+        let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
+        ingest.lastStemTime = max(ingest.lastStemTime + 1, now)
+        let words = [ingest.lastStemTime, NodeContext.origin(context.id, context.bootEpoch)]
+        let parts = words.map { withUnsafeBytes(of: $0.bigEndian) { Array($0) }.hexadecimal }
+        return Array("\(parts[0])-\(parts[1])-".utf8)
+    }
+
+    mutating func begin(_ batch: IngestBatch, _ id: RequestID, deadline: Duration?) {
+        guard context.topology != nil else {
+            return context.reply(.failure(notReadyFailure), to: id)
+        }
+        guard context.requireClusterTime(id) else { return }
+        guard ingest.bytes < context.limits.maxPendingBytes / 2 else {
+            context.metrics.ingest.failedBatches += 1
+            let cause = "\(ingest.bytes) bytes of documents are waiting to be written"
+            return context.reply(
+                .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+        }
+        let timeout = min(deadline ?? IngestQueue.timeout, IngestQueue.timeout)
+        let isFirst = ingest.current == nil
+        ingest.append(batch, id, deadline: context.now.instant + timeout)
+        if isFirst, batch.documents.count <= Self.smallBatchCount { advanceIngest() }
+    }
+
+    /// A batch of up to this many documents starts at once. Larger ones wait for a turn of the
+    /// event loop, so that several of them in one read from a socket do not add up.
+    private static let smallBatchCount = 128
+
+    /// When `advanceIngest` next has work. The periodic work notices deadlines.
+    var nextIngestStep: Instant {
+        guard !ingest.batches.isEmpty else { return .distantFuture }
+        let hasWork = !context.replies.ingest.isEmpty || canStartDocument && ingest.current != nil
+        return hasWork ? context.now.instant : .distantFuture
+    }
+
+    var canStartDocument: Bool {
+        ingest.pendingWrites < IngestQueue.maxPendingWrites && canAcceptRequests
+    }
+
+    /// Starts one slice of documents, and replies to the batches that are finished.
+    mutating func advanceIngest() {
+        guard !ingest.batches.isEmpty else { return }
+        countIngestReplies()
+        for run in ingest.batches
+        where run.hasUnstartedDocuments && run.deadline <= context.now.instant {
+            run.failure = Failure(.timedOut, "timed out waiting for earlier writes")
+        }
+        var slice = (count: IngestQueue.sliceCount, size: IngestQueue.sliceSize)
+        while slice.count > 0, slice.size > 0, canStartDocument, let run = ingest.current {
+            startDocuments(of: run, &slice)
+        }
+        dispatchEvents()
+        countIngestReplies()
+        for run in ingest.takeFinished() { finish(run) }
+    }
+
+    /// Starts no further documents for a connection that has closed.
+    mutating func cancelIngest(of session: UInt64) {
+        for run in ingest.batches where run.request.session == session && run.hasUnstartedDocuments
+        {
+            run.failure = Failure(.cancelled, "the connection was closed")
+        }
+    }
+
+    private mutating func countIngestReplies() {
+        // Replies mostly come in runs that belong to one batch.
+        var run: RunningIngest?
+        for number in context.replies.ingest.written {
+            if run?.id != number >> RunningIngest.indexBits { run = ingest.batch(ofWrite: number) }
+            run?.pendingWrites -= 1
+            run?.result.stored += 1
+        }
+        for (number, failure) in context.replies.ingest.failed {
+            guard let run = ingest.batch(ofWrite: number) else { continue }
+            run.pendingWrites -= 1
+            guard failure.code == .tooLarge || failure.code == .badRequest else {
+                run.failure = run.failure ?? failure
+                continue
+            }
+            let index = Int(number & (1 << RunningIngest.indexBits - 1))
+            let line = run.batch.documents.entries[index].line
+            run.result.reject(
+                IngestError(line: line, code: failure.code.rawValue, reason: failure.cause))
+        }
+        ingest.pendingWrites -=
+            context.replies.ingest.written.count + context.replies.ingest.failed.count
+        context.replies.ingest.written.removeAll(keepingCapacity: true)
+        context.replies.ingest.failed = []
+    }
+
+    private mutating func finish(_ run: RunningIngest) {
+        guard let failure = run.failure else {
+            context.metrics.ingest.storedDocuments += UInt64(run.result.stored)
+            context.metrics.ingest.rejectedDocuments += UInt64(run.result.rejected)
+            context.metrics.ingest.bytes += UInt64(run.batch.documents.size)
+            return context.reply(.ingested(run.result), to: run.request)
+        }
+        context.metrics.ingest.failedBatches += 1
+        let outcome: Failure.Outcome = run.next == 0 ? .notApplied : .partial
+        context.reply(
+            .failure(Failure(failure.code, cause: failure.cause, outcome: outcome)),
+            to: run.request)
+    }
+}

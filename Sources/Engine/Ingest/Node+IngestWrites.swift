@@ -1,0 +1,141 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Turns the documents of a batch into writes.
+extension Node {
+    /// The contents of one write. The pointers are valid during the call that receives it.
+    private struct DocumentWrite {
+        let key: UnsafeRawBufferPointer
+        var value: UnsafeRawBufferPointer
+        var contentType = ContentType.json
+        var expiry: WallTime?
+    }
+
+    /// Starts documents until the batch or the slice ends, or the node has no capacity.
+    mutating func startDocuments(of run: RunningIngest, _ slice: inout (count: Int, size: Int)) {
+        let batch = run.batch
+        var scanner = DocumentScanner(batch)
+        let expiry: WallTime? =
+            switch batch.expiration {
+            case .never, .keep: nil
+            case .at(let time): time
+            case .after(let ttl): context.now.wall + ttl
+            }
+        batch.documents.bytes.withUnsafeBytes { bytes in
+            while run.hasUnstartedDocuments, slice.count > 0, slice.size > 0, canStartDocument {
+                let entry = batch.documents.entries[run.next]
+                let document = UnsafeRawBufferPointer(rebasing: bytes[entry.range])
+                do throws(IngestError) {
+                    if batch.acceptsRecords, ExportRecord.isRecord(document) {
+                        try start(record: document, line: entry.line, of: run, expiry: expiry)
+                    } else {
+                        try scanner.scan(entry)
+                        try scanner.key.withUnsafeBytes { key in
+                            Result { () throws(IngestError) in
+                                let write = DocumentWrite(key: key, value: document, expiry: expiry)
+                                try start(write, line: entry.line, of: run)
+                            }
+                        }.get()
+                    }
+                } catch {
+                    run.result.reject(error)
+                }
+                run.next += 1
+                slice = (slice.count - 1, slice.size - document.count)
+            }
+        }
+        if run.next == batch.documents.count, run.failure == nil { startDeferredWrites(of: run) }
+    }
+
+    private mutating func start(
+        record line: UnsafeRawBufferPointer, line number: Int, of run: RunningIngest,
+        expiry: WallTime?
+    ) throws(IngestError) {
+        let record: ExportRecord
+        do {
+            record = try ExportRecord(parsing: Array(line))
+        } catch {
+            throw IngestError(line: number, code: IngestError.invalidRecord, reason: error.reason)
+        }
+        try (run.batch.prefix + record.key).withUnsafeBytes { key in
+            record.value.withUnsafeBytes { value in
+                Result { () throws(IngestError) in
+                    let write = DocumentWrite(
+                        key: key, value: value, contentType: record.contentType,
+                        expiry: expiry ?? record.expiry)
+                    try start(write, line: number, of: run)
+                }
+            }
+        }.get()
+    }
+
+    /// Checks a write against the limits and the caller's permissions, and starts it.
+    private mutating func start(_ write: DocumentWrite, line: Int, of run: RunningIngest)
+        throws(IngestError)
+    {
+        if let reason = Key.validationError(write.key) {
+            throw IngestError(line: line, code: IngestError.invalidKey, reason: reason)
+        }
+        guard run.batch.scope?.contains(write.key.bytes) ?? true else {
+            let reason = "no permission to write the key \(Key(Array(write.key)))"
+            throw IngestError(line: line, code: IngestError.permissionDenied, reason: reason)
+        }
+        try submit(write, line: line, of: run)
+    }
+
+    private mutating func submit(_ write: DocumentWrite, line: Int, of run: RunningIngest)
+        throws(IngestError)
+    {
+        if let failure = context.sizeFailure(ofValue: write.value.count) {
+            throw IngestError(line: line, code: IngestError.tooLarge, reason: failure.cause)
+        }
+        let level = run.batch.consistency
+        guard isKeyIdle(write.key, for: RequestID.ingestSession),
+            run.deferred.isEmpty || run.deferred[Key(Array(write.key))] == nil
+        else {
+            let replaced = run.deferred.updateValue(
+                (run.next, request(for: write, level)), forKey: Key(Array(write.key)))
+            if replaced != nil { run.result.stored += 1 }
+            return
+        }
+        let partition = Slot(of: write.key.bytes).partition
+        let hash = replica.store.hash(of: write.key, partition: partition)
+        let id = run.writeID(of: run.next)
+        if !write.contentType.isCollection {
+            let outcome = replica.writeLocally(
+                write.key, partition, hash, value: write.value, contentType: write.contentType,
+                expiry: write.expiry, level: level, &context)
+            // The general path reports why a full node has refused the write.
+            if case .written = outcome {
+                run.result.stored += 1
+                return
+            }
+        }
+        run.pendingWrites += 1
+        ingest.pendingWrites += 1
+        guard
+            write.contentType.isCollection
+                || !writes.begin(
+                    setting: write.key, hash, to: write.value, contentType: write.contentType,
+                    expiry: write.expiry, level: level, id, &context)
+        else { return }
+        handleRequest(request(for: write, level), id, deadline: nil)
+        dispatchEvents()
+    }
+
+    private mutating func startDeferredWrites(of run: RunningIngest) {
+        let deferred = run.deferred.values.sorted { $0.index < $1.index }
+        run.deferred = [:]
+        run.pendingWrites += deferred.count
+        ingest.pendingWrites += deferred.count
+        for (index, write) in deferred {
+            handleRequest(write, run.writeID(of: index), deadline: nil)
+        }
+    }
+
+    private func request(for write: DocumentWrite, _ level: Consistency?) -> Request {
+        .set(
+            Key(Array(write.key)), value: Array(write.value), write.contentType,
+            write.expiry.map(Expiration.at) ?? .never, level)
+    }
+}
