@@ -12,3 +12,9 @@ static inline int grepvine_inflate_init(z_stream *stream) {
     memset(stream, 0, sizeof *stream);
     return inflateInit2(stream, 15);
 }
+
+// Accepts only the gzip format (RFC 1952).
+static inline int grepvine_gunzip_init(z_stream *stream) {
+    memset(stream, 0, sizeof *stream);
+    return inflateInit2(stream, 16 + 15);
+}

@@ -341,13 +341,15 @@ public final class GrepvineServer: @unchecked Sendable {
         guard stopDeadline == nil else { return }
         stopDeadline = now.instant + .seconds(2)
         watchListeners([])
-        for session in sessions.values { session.isDraining = true }
+        for session in sessions.values { session.drain() }
         node.handle(.leaving, at: now)
     }
 
     private var shouldExit: Bool {
         guard let stopDeadline else { return false }
-        return stopDeadline <= now.instant || !node.hasRequestsInFlight && !hasRepliesAwaitingSync
+        return stopDeadline <= now.instant
+            || !node.hasRequestsInFlight && !hasRepliesAwaitingSync
+                && !sessions.values.contains(where: \.hasHTTPRequest)
     }
 
     /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting

@@ -30,12 +30,16 @@ struct HTTPAccessTests {
                 #expect(http.get(route.path).body == "ok\n")
                 continue
             }
+            let target = route.path.replacing(/\{\w+\}/, with: "0123456789abcdef")
             for header in invalid {
-                let response = http.get(route.path + "?pattern=needle", as: header)
-                #expect(response.status == 401, "\(route.path) \(header ?? "")")
+                let response = http.get(target, as: header, method: route.method)
+                #expect(response.status == 401, "\(route.name) \(header ?? "")")
                 #expect(response.head.contains("www-authenticate: Bearer realm="))
             }
-            #expect(http.get(route.path + "?pattern=needle", as: powerless).status == 403)
+            if route.name == "getOpenAPI" { continue }
+            #expect(
+                http.get(target, as: powerless, method: route.method).status == 403, "\(route.name)"
+            )
         }
     }
 
@@ -88,7 +92,7 @@ struct HTTPAccessTests {
         #expect(TestHTTPResponse(http.takeAll()).body == nil)
     }
 
-    @Test("a stranger may send only a small body, and is not told why the node is not ready")
+    @Test("before authentication no body is read, and the reason for not being ready is hidden")
     func beforeAuthentication() {
         let test = TestNode {
             ($0.seeds, $0.expectedNodes) = ([Address(host: "127.0.0.1", port: 1)], 3)
@@ -97,7 +101,8 @@ struct HTTPAccessTests {
         let http = TestHTTPClient(test)
         #expect(http.get("/readyz").body?.contains(#""detail":"the node is not ready""#) == true)
         #expect(http.get("/metrics", as: Self.basic("ann:right")).status == 503)
-        #expect(http.post("/v1/grep", String(repeating: " ", count: 70_000)).status == 413)
+        let head = "POST /v1/grep HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9"
+        #expect(http.send(head + "\r\n\r\n").hasPrefix("HTTP/1.1 401 ") && http.isClosing)
     }
 
     @Test("an open node ignores the credentials that were meant for a proxy")
@@ -110,14 +115,18 @@ struct HTTPAccessTests {
 }
 
 extension TestHTTPClient {
-    fileprivate static func request(_ target: String, as authorization: String?) -> String {
+    fileprivate static func request(
+        _ target: String, as authorization: String?, method: String = "GET"
+    ) -> String {
         let header = authorization.map { "Authorization: \($0)\r\n" } ?? ""
-        return "GET \(target) HTTP/1.1\r\nHost: a\r\n\(header)\r\n"
+        return "\(method) \(target) HTTP/1.1\r\nHost: a\r\n\(header)\r\n"
     }
 
-    /// Sends a GET and waits for the delay that follows a failed login.
-    fileprivate func get(_ target: String, as authorization: String?) -> TestHTTPResponse {
-        var text = send(Self.request(target, as: authorization))
+    /// Sends a request and waits for the delay that follows a failed login.
+    fileprivate func get(_ target: String, as authorization: String?, method: String = "GET")
+        -> TestHTTPResponse
+    {
+        var text = send(Self.request(target, as: authorization, method: method))
         for _ in 0..<50 where text.isEmpty {
             test.advance(.milliseconds(100))
             proceed()

@@ -105,8 +105,8 @@ struct HTTPSessionTests {
             status: 413, code: "too-large", detail: "the body has 1048577 bytes, the limit is",
             closes: true),
         RejectionCase(
-            request: "POST /v1/grep HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n",
-            status: 411, code: "length-required", detail: "send a Content-Length", closes: true),
+            request: "POST /v1/grep HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n",
+            status: 400, code: "bad-request", detail: "Transfer-Encoding is chunked", closes: true),
         RejectionCase(
             request: "GET /livez HTTP/2.0\r\nHost: a\r\n\r\n", status: 505, code: "http-version",
             detail: "only HTTP/1.1", closes: true),
@@ -130,7 +130,7 @@ struct HTTPSessionTests {
             Issue.record("\(body)")
             return
         }
-        #expect(members.map(\.name) == ["type", "title", "status", "code", "detail"])
+        #expect(members.map(\.name) == ["type", "title", "status", "code", "detail", "request_id"])
         #expect(members[2].value == .number(Double(rejection.status)))
         #expect(members[3].value == .text(rejection.code))
         #expect(body.contains(rejection.detail.replacing("\"", with: "\\\"")), "\(body)")

@@ -7,9 +7,11 @@ import GrepvineTransport
 /// An HTTP connection to a test node. Output is buffered until the test reads it.
 final class TestHTTPClient {
     let test: TestNode
-    private var session = HTTPSession(id: 11)
+    var session = HTTPSession(id: 11)
     private var input = IOBuffer()
     private var output = IOBuffer()
+    /// The latest lines that requests have logged.
+    private(set) var log: [LogEvent] = []
 
     init(_ test: TestNode) { self.test = test }
 
@@ -20,7 +22,8 @@ final class TestHTTPClient {
     func revalidate() -> Bool { session.revalidate(node: &test.node) }
 
     var isClosing: Bool { session.isClosing }
-    var isStreaming: Bool { session.isStreaming }
+    var isStreaming: Bool { session.hasRequest }
+    var awaitsClient: Bool { session.awaitsClient }
     /// The number of output bytes that the client has not read.
     var bufferedBytes: Int { output.count }
 
@@ -40,10 +43,11 @@ final class TestHTTPClient {
     /// Processes input and effects until the session makes no more progress.
     func proceed() {
         var before = (-1, -1)
-        while before != (input.count, output.count) {
+        var hasWork = true
+        while hasWork || before != (input.count, output.count) {
             before = (input.count, output.count)
             session.receive(&input, node: &test.node, output: &output)
-            drainEffects()
+            hasWork = drainEffects() || session.hasYielded && !output.isBacklogged
         }
     }
 
@@ -61,22 +65,33 @@ final class TestHTTPClient {
 
     /// Disconnects the client.
     func close() {
+        session.close(node: &test.node)
         test.node.handle(.sessionClosed(11), at: test.now)
         drainEffects()
     }
 
-    private func drainEffects() {
+    /// Returns whether anything was delivered to the session.
+    @discardableResult
+    private func drainEffects() -> Bool {
+        var hasDelivered = false
         while !test.node.effects.isEmpty {
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects {
                 if case .reply(let response, let id) = effect, id.session == 11 {
                     session.deliver(response, id.number, node: &test.node, output: &output)
+                    hasDelivered = true
+                } else if case .keys(let keys, let id) = effect, id.session == 11 {
+                    session.deliver(keys, id.number, node: &test.node, output: &output)
+                    hasDelivered = true
+                } else if case .log(let event) = effect, event.name == "http-request" {
+                    log = log.suffix(99) + [event]
                 } else {
                     _ = test.search(effect)
                 }
             }
         }
+        return hasDelivered
     }
 
     /// Sends a GET request and returns the response.

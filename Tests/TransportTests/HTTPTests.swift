@@ -8,21 +8,16 @@ import Testing
     static let put =
         "PUT /v1/keys/a%2Fb HTTP/1.1\r\nhost: n1\r\nContent-Length: 5\r\n"
         + "Connection: close\r\n\r\nhello"
-    static let corpus = [get, put, "HEAD / HTTP/1.0\r\n\r\n"].map { Array($0.utf8) }
-
-    private func decode(_ text: String, limits: HTTPLimits = HTTPLimits()) -> HTTPDecodeResult {
-        Array(text.utf8).withUnsafeBytes { HTTPRequestDecoder(limits: limits).decode($0) }
-    }
+    static let chunkedHead = "POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: Chunked\r\n\r\n"
+    static let chunked =
+        chunkedHead + "2;a;b=c; d=\"\\\";\"\r\nhe\r\n003\r\nllo\r\n0\r\nX-Sum: 1\r\n\r\n"
+    static let corpus = [get, put, chunked, "HEAD / HTTP/1.0\r\n\r\n"].map { Array($0.utf8) }
 
     private func request(_ text: String) -> HTTPRequest? {
-        guard case .request(let request) = decode(text) else { return nil }
-        return request
+        ParsedHTTP([Array(text.utf8)]).requests.first?.head
     }
 
-    private func status(_ text: String, limits: HTTPLimits = HTTPLimits()) -> Int? {
-        guard case .invalid(let error) = decode(text, limits: limits) else { return nil }
-        return error.status
-    }
+    private func status(_ text: String) -> Int? { ParsedHTTP([Array(text.utf8)]).error?.status }
 
     @Test("a request is parsed into its parts without consuming the next request")
     func parts() throws {
@@ -35,10 +30,9 @@ import Testing
                 HTTPParameter(name: Array("name".utf8), value: Array("a b c".utf8)),
             ])
         #expect(get.header("x-a") == "b" && get.acceptsChunkedEncoding)
-        #expect(get.length == Self.get.utf8.count && get.body.isEmpty)
         let put = try #require(request(Self.put))
-        #expect(put.body.count == 5 && put.length == Self.put.utf8.count && !put.keepsAlive)
-        #expect(put.pathSegments == [Array("v1".utf8), Array("keys".utf8), Array("a/b".utf8)])
+        #expect(get.framing == .length(0) && put.framing == .length(5) && !put.keepsAlive)
+        #expect(HTTPRequest.decodedPath(put.path[...].utf8) == Array("/v1/keys/a/b".utf8))
         let head = try #require(request("HEAD / HTTP/1.0\r\nConnection: Keep-Alive\r\n\r\n"))
         #expect(
             head.isHead && head.keepsAlive && !head.acceptsChunkedEncoding && head.parameters == [])
@@ -48,22 +42,29 @@ import Testing
         #expect(pathless.path == "/" && pathless.query == "x=a/b")
     }
 
-    @Test("a truncated request asks for more bytes, also with Expect: 100-continue")
-    func prefixes() {
+    @Test("a request is complete with its last byte, wherever the input is cut")
+    func cuts() {
         for bytes in Self.corpus {
-            Hostile.prefixes(of: bytes) { prefix in
-                guard case .needMore(let total, false) = HTTPRequestDecoder().decode(.init(prefix))
-                else {
-                    Issue.record("\(prefix.count) bytes of \(bytes.count)")
-                    return
-                }
-                #expect(total > prefix.count && total <= bytes.count)
+            let whole = ParsedHTTP([bytes])
+            #expect(whole.requests.count == 1 && whole == ParsedHTTP(bytes.map { [$0] }))
+            for cut in bytes.indices {
+                #expect(ParsedHTTP([Array(bytes[..<cut])]) == ParsedHTTP([]))
+                #expect(ParsedHTTP([Array(bytes[..<cut]), Array(bytes[cut...])]) == whole)
             }
         }
-        let waiting =
-            "PUT / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n"
-        #expect(decode(waiting) == .needMore(total: waiting.utf8.count + 9, sendContinue: true))
+        let two = ParsedHTTP([Array((Self.chunked + "\r\n" + Self.put).utf8)])
+        #expect(two.requests.map(\.body) == [Array("hello".utf8), Array("hello".utf8)])
     }
+
+    @Test(
+        "chunks that parsers could delimit differently are rejected",
+        arguments: [
+            "1\nx", "1\r\nxy\r\n", "1\r\nx\n", "0x1\r\n", "+1\r\n", "-0\r\n", " 1\r\n", "1 \r\n",
+            "\r\n", "1_0\r\n", "ffffffffffffffff\r\n", "00000000000000001\r\n", "1;\r\n",
+            "1;a=\r\n", "1;a\nb\r\n", "1;a=\"b\r\n", "1;a=\"b\\\"\r\n", "1;a b\r\n",
+            "0\r\nGET / HTTP/1.1\r\n", "0\r\nContent-Length: 1\r\n", "0\r\n\n", "0\r\n a: b\r\n",
+        ])
+    func rejectedChunks(_ body: String) { #expect(status(Self.chunkedHead + body) == 400) }
 
     @Test(
         "malformed or ambiguous requests that allow request smuggling are rejected",
@@ -73,8 +74,10 @@ import Testing
                     + "Transfer-Encoding: chunked\r\n\r\n",
                 400
             ),
-            ("GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n", 411),
-            ("GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: xchunked\r\n\r\n", 411),
+            ("GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked, chunked\r\n\r\n", 400),
+            ("GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chun\u{212a}ed\r\n\r\n", 400),
+            ("GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding:\r\n\r\n", 400),
+            ("GET / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: xchunked\r\n\r\n", 400),
             ("GET / HTTP/1.0\r\nTransfer-Encoding: chunked\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nContent-Length: 5\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 5, 5\r\n\r\n", 400),
@@ -83,7 +86,6 @@ import Testing
             ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length: -1\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length:\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 9999999999999999999\r\n\r\n", 400),
-            ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length: 4294967296\r\n\r\n", 413),
             ("GET / HTTP/1.1\r\nHost: a\r\nContent-Length : 5\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nX: a\r\n folded\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\n Host: a\r\n\r\n", 400),
@@ -92,7 +94,7 @@ import Testing
             ("GET / HTTP/1.1\r\nHost: a\rX: b\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\u{0}\r\n\r\n", 400),
             ("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400),
-            ("GET / HTTP/1.1\r\n\r\n", 400), ("\r\nGET / HTTP/1.1\r\nHost: a\r\n\r\n", 400),
+            ("GET / HTTP/1.1\r\n\r\n", 400),
             ("GET  / HTTP/1.1\r\nHost: a\r\n\r\n", 400), ("GET / \r\n\r\n", 400),
             ("GET /a b HTTP/1.1\r\nHost: a\r\n\r\n", 400), ("GET\t/ HTTP/1.1\r\n\r\n", 400),
             ("GET / HTTP/2.0\r\nHost: a\r\n\r\n", 505), ("GET x HTTP/1.1\r\nHost: a\r\n\r\n", 400),
@@ -104,7 +106,7 @@ import Testing
         #expect(status(text) == expected)
     }
 
-    @Test("head size, header count and body size are limited, also for incomplete requests")
+    @Test("head size, header count and chunk metadata are limited, also for incomplete requests")
     func limits() {
         #expect(status(String(repeating: "a", count: 16 << 10)) == 431)
         let many = (0..<100).map { "X-\($0): 1\r\n" }.joined()
@@ -112,30 +114,67 @@ import Testing
         let long =
             "GET / HTTP/1.1\r\nHost: a\r\nX: \(String(repeating: "x", count: 16 << 10))\r\n\r\n"
         #expect(status(long) == 431)
-        #expect(status(Self.put, limits: HTTPLimits(maxBodySize: 4)) == 413)
-        #expect(decode(Self.put, limits: HTTPLimits(maxBodySize: 5)) == decode(Self.put))
+        #expect(status(String(repeating: "\r\n", count: 8 << 10)) == 431)
+        for part in ["1;extension\r\nx\r\n", "0000000000"] {
+            #expect(status(Self.chunkedHead + String(repeating: part, count: 2000)) == 431)
+        }
+        #expect(
+            status(Self.chunkedHead + "0\r\n" + String(repeating: "a:b\r\n", count: 4000)) == 431)
+        #expect(status(Self.chunkedHead + String(repeating: "1\r\nx\r\n", count: 20_000)) == nil)
     }
 
-    @Test("decoding corrupt or random bytes stays within the input")
+    @Test("corrupt or random bytes give the same result whole and in two parts")
     func hostile() {
         func check(_ bytes: UnsafeMutableRawBufferPointer) {
-            switch HTTPRequestDecoder(limits: HTTPLimits(maxBodySize: 4096)).decode(.init(bytes)) {
-            case .request(let request):
-                if request.length > bytes.count {
-                    Issue.record("the request extends past the input")
-                }
-                _ = request.pathSegments
-                _ = request.parameters
-            case .needMore(let total, _):
-                if total <= bytes.count {
-                    Issue.record("the decoder asks for bytes that it already has")
-                }
-            case .invalid(let error):
-                if !(400..<600).contains(error.status) { Issue.record("status \(error.status)") }
+            let half = bytes.count / 2
+            if ParsedHTTP([Array(bytes)])
+                != ParsedHTTP([Array(bytes[..<half]), Array(bytes[half...])])
+            {
+                Issue.record("\(Array(bytes))")
             }
         }
         for bytes in Self.corpus { Hostile.corruptions(of: bytes, check) }
         Hostile.random(seed: 6, corpus: Self.corpus, check)
+    }
+}
+
+/// The complete requests in an input that arrives in parts, and the error that ended it.
+struct ParsedHTTP: Equatable {
+    struct Request: Equatable {
+        let head: HTTPRequest
+        var body: [UInt8] = []
+    }
+
+    var requests: [Request] = []
+    var error: HTTPError?
+
+    init(_ parts: [[UInt8]]) {
+        var input = IOBuffer()
+        var heads = HTTPHeadDecoder()
+        var current: Request?
+        var body = HTTPBodyDecoder(.length(0))
+        do {
+            for part in parts {
+                input.append(part)
+                while true {
+                    if current == nil {
+                        guard let head = try heads.decode(&input) else { break }
+                        (current, body) = (Request(head: head), HTTPBodyDecoder(head.framing))
+                    }
+                    let content = try body.content(in: &input)
+                    current?.body += content
+                    body.consume(content.count, of: &input)
+                    if body.isComplete, let request = current {
+                        requests.append(request)
+                        current = nil
+                    } else if content.isEmpty {
+                        break
+                    }
+                }
+            }
+        } catch {
+            self.error = error
+        }
     }
 }
 

@@ -91,7 +91,7 @@ package struct NodeMetrics: Sendable {
     package var rebalance = RebalanceMetrics()
     package var access = AccessMetrics()
     package var ingest = IngestMetrics()
-    package var httpRequests: UInt64 = 0
+    package var http = HTTPMetrics()
     /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
     /// of its directory.
     package var stateWrites: UInt64 = 0
@@ -147,7 +147,7 @@ extension PrometheusRenderer {
             "http_requests_total",
             "HTTP requests received by this node, including health checks, scrapes and malformed "
                 + "requests.",
-            metrics.httpRequests)
+            metrics.http.requests)
         report.counter(
             "keyspace_hits_total",
             "Plain key reads (such as GET) through this node that found a value. Hash, list and "

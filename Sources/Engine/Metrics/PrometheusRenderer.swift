@@ -18,6 +18,7 @@ package enum PrometheusRenderer {
         tombstoneGC(node, &report)
         rebalancing(node, &report)
         access(node, &report)
+        http(node.metrics.http, &report)
         gossip(node, &report)
         gossipEncryption(node, &report)
         greps(node, &report)

@@ -3,28 +3,22 @@ import GrepvineTransport
 
 extension GrepRequestBuilder {
     /// Parses the query string of a GET, or the JSON object in a POST.
-    init(_ request: HTTPRequest, _ body: UnsafeRawBufferPointer) throws(HTTPProblem) {
-        if request.method == "POST" {
-            let members = try Self.members(request, body)
-            do throws(GrepOptionError) {
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        let members =
+            call.request.method == "POST" ? try Self.members(call.request, call.body) : nil
+        do throws(GrepOptionError) {
+            if let members {
                 self = try GrepRequestBuilder(members)
-            } catch {
-                throw .badRequest(error.message)
+            } else {
+                self = try GrepRequestBuilder(call.parameters)
             }
-        } else {
-            guard let parameters = request.parameters else {
-                throw .badRequest("invalid percent-encoding in the query string")
-            }
-            do throws(GrepOptionError) {
-                self = try GrepRequestBuilder(parameters)
-            } catch {
-                throw .badRequest(error.message)
-            }
+        } catch {
+            throw .badRequest(error.message)
         }
     }
 
     private static func members(
-        _ request: HTTPRequest, _ body: UnsafeRawBufferPointer
+        _ request: HTTPRequest, _ body: [UInt8]
     ) throws(HTTPProblem) -> [JSONValue.Member] {
         guard (request.query ?? "").isEmpty else {
             throw .badRequest(

@@ -28,7 +28,7 @@ struct HTTPProblem: Error, Equatable {
                 ["Bearer", "Basic"].map {
                     HTTPHeader("www-authenticate", $0 + #" realm="grepvine""#)
                 }
-            case 429, 503: [HTTPHeader("retry-after", "1")]
+            case 429, 503: [Self.retryAfter]
             default: []
             }
         self.init(status, failure.code.rawValue, failure.message, headers: headers)
@@ -38,10 +38,30 @@ struct HTTPProblem: Error, Equatable {
         HTTPProblem(400, Failure.Code.badRequest.rawValue, detail)
     }
 
+    static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
+
+    /// Creates the problem for a failure, or for a response of a type that was not asked for.
+    init(unexpected response: Response) {
+        if case .failure(let failure) = response {
+            self.init(failure)
+        } else {
+            self.init(500, "internal", "the node gave a response of an unexpected type")
+        }
+    }
+
+    /// The outcome of a request whose connection closed. It is only counted and logged.
+    static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")
+
+    /// The problem as the response to a request that changes data. A timeout becomes 503, because
+    /// log shippers repeat a request after 503 but may drop its data after 504.
+    var forWrite: HTTPProblem {
+        status == 504 ? HTTPProblem(503, code, detail, headers: headers + [Self.retryAfter]) : self
+    }
+
+    private static let retryAfter = HTTPHeader("retry-after", "1")
+
     private static func code(of error: HTTPError) -> String {
         switch error.status {
-        case 411: "length-required"
-        case 413: Failure.Code.tooLarge.rawValue
         case 417: "expectation-failed"
         case 431: "head-too-large"
         case 505: "http-version"
@@ -57,14 +77,19 @@ struct HTTPProblem: Error, Equatable {
         case .rateLimited: 429
         case .conflict: 409
         case .tooLarge: 413
-        case .notReady, .overloaded, .unavailable: 503
+        case .notEnabled: 501
+        case .notReady, .overloaded, .unavailable, .stale, .notOwner, .clockSkew, .disconnected,
+            .cancelled:
+            503
         case .timedOut: 504
         default: 500
         }
     }
 
-    /// The JSON body of the response, terminated by a newline.
-    var document: [UInt8] {
+    var responseHeaders: [HTTPHeader] { [.contentType(Self.contentType)] + headers }
+
+    /// Returns the JSON body of the response, terminated by a newline.
+    func document(requestID: String) -> [UInt8] {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("type", "about:blank")
@@ -72,15 +97,8 @@ struct HTTPProblem: Error, Equatable {
             json.member("status", status)
             json.member("code", code)
             json.member("detail", detail)
+            json.member("request_id", requestID)
         }
         return bytes
-    }
-
-    func append(to output: inout IOBuffer, keepsAlive: Bool, isHead: Bool = false) {
-        document.withUnsafeBytes {
-            output.appendHTTPResponse(
-                status: status, headers: [HTTPHeader("content-type", Self.contentType)] + headers,
-                body: $0, keepsAlive: keepsAlive, isHead: isHead)
-        }
     }
 }

@@ -1,48 +1,119 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// An HTTP endpoint: its path and the methods that it allows.
+/// One method on one path: its permission, its handler, and its description for OpenAPI.
 struct HTTPRoute: Sendable {
-    enum Resource: Sendable, CaseIterable {
-        case live, ready, metrics, grep
-
-        /// What a caller must be allowed to do (rule U1); nil for the open probes.
-        var operation: Operation? {
-            switch self {
-            case .live, .ready: nil
-            case .metrics: .statistics
-            case .grep: Operation(.grep)
-            }
-        }
+    /// The check that precedes the handler (rule U1).
+    enum Permission: Sendable {
+        /// No credentials are needed.
+        case open
+        case operation(Operation)
+        /// The caller must be authenticated, and the handler calls `HTTPCall.authorize`, because
+        /// the operation depends on the request.
+        case checkedByHandler
     }
 
-    let resource: Resource
+    /// The way in which the handler gets the body. Limits are bytes after decompression.
+    enum BodyMode: Sendable {
+        /// A body is ignored.
+        case none
+        case buffered(limit: Int)
+        case streamed(limit: Int)
+    }
+
+    /// The method. A route for GET also serves HEAD.
+    let method: String
+    /// The path, with at most one placeholder such as `{key}`. A placeholder at the end matches
+    /// slashes too.
     let path: String
-    /// The allowed methods. Every route that allows GET also allows HEAD.
-    let methods: [String]
+    /// The unique name of the route in metrics, logs and OpenAPI, such as `getKey`.
+    let name: String
+    let summary: String
+    let permission: Permission
+    var body = BodyMode.none
+    /// True for a route that changes nothing although its method, such as POST, allows it.
+    var isReadOnly = false
+    /// Whether the session refuses query parameters that are unknown or repeated.
+    var checksQuery = true
+    var parameters: [OpenAPIParameter] = []
+    /// The schema of the request body for each media type.
+    var requestBody: [String: OpenAPISchema] = [:]
+    /// The responses of the handler. Problems that the session can cause are added to them.
+    let responses: [OpenAPIResponse]
+    let handler: @Sendable (HTTPCall) throws(HTTPProblem) -> any HTTPHandler
 
     static let table: [HTTPRoute] = [
-        HTTPRoute(resource: .live, path: "/livez", methods: ["GET", "HEAD"]),
-        HTTPRoute(resource: .ready, path: "/readyz", methods: ["GET", "HEAD"]),
-        HTTPRoute(resource: .metrics, path: "/metrics", methods: ["GET", "HEAD"]),
-        HTTPRoute(resource: .grep, path: "/v1/grep", methods: ["GET", "HEAD", "POST"]),
-    ]
+        monitoring,
+        grep,
+    ].flatMap { $0 }
 
-    /// Returns the route for a request. Throws 404 for an unknown path and 405 for a method that is
-    /// not allowed.
-    static func matching(_ request: HTTPRequest) throws(HTTPProblem) -> HTTPRoute {
-        guard let route = table.first(where: { $0.path == request.path }) else {
-            let paths = table.map(\.path).joined(separator: ", ")
-            throw HTTPProblem(
-                404, "not-found",
-                "unknown path \(request.path.prefix(256)); valid paths are \(paths)")
+    var changesData: Bool { !isReadOnly && !["GET", "HEAD", "PROPFIND"].contains(method) }
+
+    /// Returns the route for a request, and the value of its placeholder. Throws 404 for an unknown
+    /// path and 405 for a method that is not allowed.
+    static func matching(_ request: HTTPRequest, in table: [HTTPRoute]) throws(HTTPProblem)
+        -> (route: HTTPRoute, argument: [UInt8])
+    {
+        let method = request.isHead ? "GET" : request.method
+        for route in table where route.method == method {
+            guard let encoded = route.argument(in: request.path) else { continue }
+            guard let argument = HTTPRequest.decodedPath(encoded) else {
+                throw .badRequest("invalid percent-encoding in the path")
+            }
+            return (route, argument)
         }
-        guard route.methods.contains(request.method) else {
-            let methods = route.methods.joined(separator: ", ")
-            throw HTTPProblem(
-                405, "method-not-allowed", "method not allowed; \(route.path) accepts \(methods)",
-                headers: [HTTPHeader("allow", methods)])
+        let others = table.filter { $0.argument(in: request.path) != nil }
+        guard let path = others.first?.path else {
+            var seen: Set<String> = []
+            let paths = table.map(\.path).filter { seen.insert($0).inserted }
+            throw .notFound(
+                "unknown path \(request.path.prefix(256)); valid paths are "
+                    + paths.joined(separator: ", "))
         }
-        return route
+        let methods = Set(others.flatMap { $0.method == "GET" ? ["GET", "HEAD"] : [$0.method] })
+            .sorted().joined(separator: ", ")
+        throw HTTPProblem(
+            405, "method-not-allowed", "method not allowed; \(path) accepts \(methods)",
+            headers: [HTTPHeader("allow", methods)])
+    }
+
+    /// Returns the query parameters of a request for this route.
+    func query(of request: HTTPRequest) throws(HTTPProblem) -> [HTTPParameter] {
+        guard let given = request.parameters else {
+            throw .badRequest("invalid percent-encoding in the query string")
+        }
+        guard checksQuery else { return given }
+        let known = parameters.filter { $0.location == .query }
+        var seen: Set<String> = []
+        for parameter in given {
+            let name = String(decoding: parameter.name.prefix(64), as: UTF8.self)
+            guard let declared = known.first(where: { $0.name == name }) else {
+                let names = known.map(\.name).joined(separator: ", ")
+                throw .badRequest(
+                    "unknown parameter '\(name)'; "
+                        + (known.isEmpty ? "\(path) takes none" : "valid parameters are \(names)"))
+            }
+            guard seen.insert(name).inserted || declared.schema.isArray else {
+                throw .badRequest("\(name) is specified more than once")
+            }
+        }
+        if let missing = known.first(where: { $0.isRequired && !seen.contains($0.name) }) {
+            throw .badRequest("\(missing.name) is required")
+        }
+        return given
+    }
+
+    /// Returns the part of `target` that the placeholder stands for, which is empty if the route
+    /// has none; nil if the path does not match.
+    private func argument(in target: String) -> Substring.UTF8View? {
+        let (pattern, target) = (path.utf8, target[...].utf8)
+        guard let open = pattern.firstIndex(of: UInt8(ascii: "{")),
+            let close = pattern.firstIndex(of: UInt8(ascii: "}"))
+        else { return target.elementsEqual(pattern) ? target.prefix(0) : nil }
+        let (prefix, suffix) = (pattern[..<open], pattern[close...].dropFirst())
+        guard target.count > prefix.count + suffix.count, target.starts(with: prefix),
+            target.suffix(suffix.count).elementsEqual(suffix)
+        else { return nil }
+        return target.dropFirst(prefix.count).dropLast(suffix.count)
     }
 }

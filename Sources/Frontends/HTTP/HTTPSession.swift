@@ -11,33 +11,38 @@ package struct HTTPSession {
     package private(set) var isClosing = false
     /// Whether any request on this connection has authenticated. Each request must do so again.
     package private(set) var isAuthenticated = false
-    /// The caller of the latest request that needed one; nil before the first input.
+    /// When the latest response ended; nil before the first.
+    package private(set) var lastResponseTime: Instant?
+    var routes = HTTPRoute.table
+
+    /// The caller of the latest request; nil before the first input.
     private var caller: Caller?
     private var login = ResumableLogin()
-    /// True if `100 Continue` was sent for the current request.
-    private var hasSentContinue = false
-    /// The grep response that is being streamed, if any.
-    private var grep: HTTPGrepStream?
-    /// The number of the latest request passed to the node.
-    private var lastRequestNumber: UInt64 = 0
-
-    /// Maximum size of a request body in bytes.
-    package static let maxBodySize = 1 << 20
-    /// Maximum size of a request body on a connection that has not authenticated yet.
-    static let maxUnauthenticatedBodySize = 64 << 10
-
-    private var decoder: HTTPRequestDecoder {
-        let limit = isAuthenticated ? Self.maxBodySize : Self.maxUnauthenticatedBodySize
-        return HTTPRequestDecoder(limits: HTTPLimits(maxBodySize: limit))
-    }
+    private var head = HTTPHeadDecoder()
+    private var exchange: HTTPExchange?
+    /// The rest of a body whose request has been answered.
+    private var unreadBody: HTTPBodyReader?
+    private var hasPartialHead = false
+    /// The number of the latest request passed to the node by a finished exchange.
+    private var lastNumber: UInt64 = 0
+    private var requestCount: UInt64 = 0
+    private var isDraining = false
 
     package init(id: UInt64) { self.id = id }
 
-    /// False if the connection is closing or is waiting for a login or for the next hits.
-    package var wantsInput: Bool { !isClosing && grep?.isWaiting != true && !login.isPending }
+    /// False if the connection is closing or is waiting for a login.
+    package var wantsInput: Bool { !isClosing && !login.isPending }
 
-    /// True while a grep response is in progress.
-    package var isStreaming: Bool { grep != nil }
+    /// Whether a request has begun and its response is not complete.
+    package var hasRequest: Bool { exchange != nil }
+
+    /// Whether `receive` must be called again although no input has arrived.
+    package var hasYielded: Bool { exchange?.call.hasYielded == true }
+
+    /// Whether the session waits for the rest of a request. False while it applies back-pressure.
+    package var awaitsClient: Bool {
+        !isClosing && (exchange?.needsInput ?? (hasPartialHead || unreadBody != nil))
+    }
 
     package mutating func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer)
     {
@@ -45,65 +50,160 @@ package struct HTTPSession {
             caller = node.openCaller(origin, session: id)
             isAuthenticated = caller?.isAuthenticated == true
         }
-        resumeGrep(&node, &output)
-        while wantsInput, grep == nil, output.count < RedisConnection.outputHighWaterMark {
-            switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
-            case .needMore(_, let sendContinue):
-                if sendContinue, !hasSentContinue { output.appendHTTPContinue() }
-                hasSentContinue = sendContinue
-                return
-            case .invalid(let error):
-                node.context.metrics.httpRequests += 1
-                HTTPProblem(error).append(to: &output, keepsAlive: false)
-                isClosing = true
-            case .request(let request):
-                if !login.isAnswered { node.context.metrics.httpRequests += 1 }
-                let body = UnsafeRawBufferPointer(rebasing: input.readable[request.body])
-                handle(request, body, &node, &output)
-                guard !login.isPending else { return }
-                hasSentContinue = false
-                input.consume(request.length)
-                if grep == nil, !request.keepsAlive { isClosing = true }
+        hasPartialHead = false
+        while wantsInput, !output.isBacklogged {
+            guard let exchange = exchange ?? nextExchange(&input, &node, &output) else { return }
+            do throws(HTTPProblem) {
+                if !exchange.hasStarted {
+                    let route = try exchange.resolve(in: routes)
+                    guard try authenticate(&exchange.call, for: route, &node) else { return }
+                    try exchange.start(route, &node, &output)
+                }
+                try exchange.proceed(&input, &node, &output)
+            } catch {
+                exchange.fail(error, &node, &output)
             }
+            guard exchange.isFinished else { return }
+            finish(exchange, &node)
         }
     }
 
-    private mutating func handle(
-        _ request: HTTPRequest, _ body: UnsafeRawBufferPointer, _ node: inout Node,
-        _ output: inout IOBuffer
+    /// Handles the node's response to request `number`. The server calls `receive` afterwards.
+    package mutating func deliver(
+        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
-        do throws(HTTPProblem) {
-            let resource = try HTTPRoute.matching(request).resource
-            if let operation = resource.operation {
-                guard try authorize(operation, request, &node) else { return }
+        guard let exchange, number > exchange.previousNumber else { return }
+        guard exchange.hasStarted else { return login.receive(response) }
+        do { try exchange.deliver(response, number, &node, &output) } catch {
+            exchange.fail(error, &node, &output)
+        }
+        if exchange.isFinished { finish(exchange, &node) }
+    }
+
+    package mutating func deliver(
+        _ keys: KeyspaceQueryResult, _ number: UInt64, node: inout Node, output: inout IOBuffer
+    ) {
+        guard let exchange, number > exchange.previousNumber else { return }
+        do { try exchange.deliver(keys, number, &node, &output) } catch {
+            exchange.fail(error, &node, &output)
+        }
+        if exchange.isFinished { finish(exchange, &node) }
+    }
+
+    /// Makes the next response the last of the connection, because the node is shutting down.
+    package mutating func drain() {
+        isDraining = true
+        exchange?.isLast = true
+    }
+
+    /// Answers a request that arrives too slowly, and closes the connection.
+    package mutating func timeOut(node: inout Node, output: inout IOBuffer) {
+        let problem = HTTPProblem(408, "request-timeout", "the request arrived too slowly")
+        if let exchange {
+            exchange.isLast = true
+            exchange.fail(problem, &node, &output)
+            finish(exchange, &node)
+        } else if unreadBody == nil {
+            refuse(problem, &node, &output)
+        }
+        isClosing = true
+    }
+
+    /// Ends the request in progress, because the connection is closed.
+    package mutating func close(node: inout Node) {
+        isClosing = true
+        guard let exchange else { return }
+        exchange.abandon(.disconnected, &node)
+        finish(exchange, &node)
+    }
+
+    private mutating func nextExchange(
+        _ input: inout IOBuffer, _ node: inout Node, _ output: inout IOBuffer
+    ) -> HTTPExchange? {
+        unreadBody?.discard(&input)
+        guard unreadBody?.isComplete != false else { return nil }
+        unreadBody = nil
+        do {
+            guard let request = try head.decode(&input) else {
+                hasPartialHead = head.hasStarted || !input.isEmpty
+                return nil
             }
-            switch resource {
-            case .live: HTTPTextResponse.live.append(to: &output, request)
-            case .ready: try HTTPTextResponse.readiness(node).append(to: &output, request)
-            case .metrics: HTTPTextResponse.metrics(node).append(to: &output, request)
-            case .grep: try startGrep(GrepRequestBuilder(request, body), request, &node)
-            }
+            let id = beginRequest(offeredID: request.header("x-request-id"), &node)
+            exchange = HTTPExchange(
+                HTTPCall(
+                    request, id: id, caller: Caller(origin: origin, session: self.id),
+                    lastNumber: lastNumber, now: node.now.instant))
+            if isDraining { drain() }
         } catch {
-            error.append(to: &output, keepsAlive: request.keepsAlive, isHead: request.isHead)
+            refuse(HTTPProblem(error), &node, &output)
+        }
+        return exchange
+    }
+
+    /// Counts a request and returns its ID: the client's if that is safe to log and to echo.
+    private mutating func beginRequest(offeredID: String?, _ node: inout Node) -> String {
+        node.context.metrics.http.requests += 1
+        requestCount += 1
+        if let offered = offeredID?.utf8, (1...128).contains(offered.count),
+            offered.allSatisfy({ (0x21...0x7e).contains($0) && !#""\"#.utf8.contains($0) })
+        {
+            return String(offered)
+        }
+        let time = UInt64(truncatingIfNeeded: node.now.wall.milliseconds)
+        return [time, (node.id.high ^ node.id.low) & 0xffff_ffff, id, requestCount]
+            .map { String($0, radix: 16) }.joined(separator: "-")
+    }
+
+    /// Answers a request whose head could not be read.
+    private mutating func refuse(
+        _ problem: HTTPProblem, _ node: inout Node, _ output: inout IOBuffer
+    ) {
+        let id = beginRequest(offeredID: nil, &node)
+        problem.document(requestID: id).withUnsafeBytes {
+            output.appendHTTPResponse(
+                status: problem.status,
+                headers: problem.responseHeaders + HTTPHeader.common(requestID: id), body: $0,
+                keepsAlive: false)
+        }
+        var record = HTTPRequestRecord(id: id, status: problem.status, address: origin.address)
+        record.code = problem.code
+        node.record(record)
+        isClosing = true
+    }
+
+    private mutating func finish(_ exchange: HTTPExchange, _ node: inout Node) {
+        exchange.call.release(.max, &node)
+        let call = exchange.call
+        var record = HTTPRequestRecord(
+            id: call.id, status: call.status ?? HTTPProblem.disconnected.status,
+            address: origin.address)
+        (record.method, record.route) = (call.request.method, exchange.route?.name)
+        record.user = call.caller.isAuthenticated ? call.caller.name : nil
+        (record.code, record.elapsed) = (exchange.problem?.code, node.now.instant - call.started)
+        record.isRoutine = HTTPRoute.monitoring.contains { $0.name == record.route }
+        node.record(record)
+        if call.caller.isAuthenticated { caller = call.caller }
+        (lastNumber, lastResponseTime, self.exchange) = (call.lastNumber, node.now.instant, nil)
+        if call.isFinished, call.keepsAlive, !exchange.isLast {
+            unreadBody = exchange.body.isComplete ? nil : exchange.body
+        } else {
+            isClosing = true
         }
     }
 }
 
-/// Authentication and authorisation.
+/// Authentication.
 extension HTTPSession {
-    /// Identifies the sender of a request and checks the operation. Returns false if the request
-    /// must wait for a login.
-    private mutating func authorize(
-        _ operation: Operation, _ request: HTTPRequest, _ node: inout Node
+    /// Identifies the sender of a request. Returns false if the request must wait for a login.
+    private mutating func authenticate(
+        _ call: inout HTTPCall, for route: HTTPRoute, _ node: inout Node
     ) throws(HTTPProblem) -> Bool {
+        if case .open = route.permission { return true }
         var caller = node.openCaller(origin, session: id)
-        defer { self.caller = caller }
-        if let header = request.header("authorization") {
+        if let header = call.request.header("authorization") {
             let credentials = Credentials(authorization: header)
             if let credentials, login.isAnswered || !Self.ignores(credentials, node) {
-                lastRequestNumber += 1
-                let number = RequestID(session: id, number: lastRequestNumber)
-                switch login.logIn(&caller, credentials, number, node: &node) {
+                switch login.logIn(&caller, credentials, call.nextRequestID(), node: &node) {
                 case .accepted: break
                 case .pending: return false
                 case .refused(let failure): throw HTTPProblem(failure)
@@ -113,9 +213,11 @@ extension HTTPSession {
                 throw HTTPProblem(Failure(.unauthenticated, text))
             }
         }
-        isAuthenticated = isAuthenticated || caller.isAuthenticated
-        guard let denial = node.authorize(&caller, operation) else { return true }
-        throw HTTPProblem(node.failure(for: denial, of: caller))
+        guard caller.isAuthenticated else {
+            throw HTTPProblem(node.failure(for: .unauthenticated, of: caller))
+        }
+        (call.caller, isAuthenticated) = (caller, true)
+        return true
     }
 
     /// Returns whether an open node does not know the user, who may be that of a proxy before it.
@@ -125,68 +227,19 @@ extension HTTPSession {
     }
 
     /// Applies a change of the users and tokens. Returns false if the connection must close,
-    /// because its credentials are no longer valid or a grep in progress has the wrong scope.
+    /// because its credentials are no longer valid or a request in progress has other permissions.
     package mutating func revalidate(node: inout Node) -> Bool {
-        guard var caller else { return true }
-        defer { self.caller = caller }
-        let scope = caller.permissions.scope(for: .grep)
-        if node.revalidate(&caller), grep == nil || scope == caller.permissions.scope(for: .grep) {
-            return true
+        var isValid = true
+        if let exchange, exchange.call.caller.isAuthenticated {
+            let permissions = exchange.call.caller.permissions
+            isValid =
+                node.revalidate(&exchange.call.caller)
+                && exchange.call.caller.permissions.selectors == permissions.selectors
+        } else if var caller {
+            isValid = node.revalidate(&caller)
+            self.caller = caller
         }
-        (grep, isClosing) = (nil, true)
-        return false
-    }
-}
-
-/// Streaming of grep results. All other responses are written at once.
-extension HTTPSession {
-    private mutating func startGrep(
-        _ parsed: GrepRequestBuilder, _ request: HTTPRequest, _ node: inout Node
-    ) {
-        lastRequestNumber += 1
-        grep = HTTPGrepStream(parsed.query, request, started: node.now.instant)
-        let id = RequestID(session: self.id, number: lastRequestNumber)
-        var query = parsed.query
-        query.restriction = caller?.grepRestriction
-        node.handle(.request(.grep(query), id, deadline: parsed.timeout), at: node.now)
-    }
-
-    /// Handles the node's response to request `number`. Responses to earlier requests are ignored.
-    package mutating func deliver(
-        _ response: Response, _ number: UInt64, node: inout Node, output: inout IOBuffer
-    ) {
-        guard number == lastRequestNumber else { return }
-        guard !login.isPending else { return login.receive(response) }
-        guard grep?.isWaiting == true else { return }
-        switch response {
-        case .hits(let batch): grep?.receive(batch, now: node.now.instant)
-        case .failure(let failure): grep?.fail(failure)
-        default: grep?.fail(Failure(.badRequest, "unexpected response to a grep request"))
-        }
-        resumeGrep(&node, &output)
-    }
-
-    /// Writes buffered hits until the output buffer is full, and requests the next batch once all
-    /// are written.
-    private mutating func resumeGrep(_ node: inout Node, _ output: inout IOBuffer) {
-        guard var grep, !grep.isWaiting else { return }
-        let step = grep.write(to: &output, upTo: RedisConnection.outputHighWaterMark)
-        self.grep = grep
-        switch step {
-        case .paused: return
-        case .needsNextBatch(let stream):
-            self.grep?.awaitNextBatch()
-            submit(.grepNext(stream: stream), &node)
-        case .finished(let stream):
-            self.grep = nil
-            isClosing = isClosing || !grep.keepsAlive
-            if let stream { submit(.grepCancel(stream: stream), &node) }
-        }
-    }
-
-    private mutating func submit(_ request: Request, _ node: inout Node) {
-        lastRequestNumber += 1
-        let id = RequestID(session: self.id, number: lastRequestNumber)
-        node.handle(.request(request, id, deadline: nil), at: node.now)
+        if !isValid { close(node: &node) }
+        return isValid
     }
 }

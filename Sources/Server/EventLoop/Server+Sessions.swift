@@ -77,7 +77,7 @@ extension Server {
     }
 
     func httpSession(_ connection: Connection) -> ServerSession {
-        ServerSession(connection, http: HTTPSession(id: nextSessionID()))
+        ServerSession(connection, http: HTTPSession(id: nextSessionID()), now: now.instant)
     }
 
     func handleReadiness(_ session: ServerSession, _ readiness: PollEvent) {
@@ -167,7 +167,7 @@ extension Server {
 
     /// Records when a partially received command started waiting, for the client timeout.
     func trackPartialInput(_ session: ServerSession) {
-        if session.connection.input.isEmpty || session.isWaiting || session.isPaused {
+        if !session.awaitsClient {
             session.partialInput = nil
         } else if session.partialInput == nil {
             session.partialInput = (now.instant, session.connection.bytesReceived)
@@ -270,18 +270,24 @@ extension Server {
             handleLinkClosed(link, didTimeOut: session.connection.didTimeOut)
         } else {
             commandLog.forget(session.id)
+            session.release(node: &node)
             node.handle(.sessionClosed(session.id), at: now)
         }
     }
 
-    private func disconnectSlow(_ session: ServerSession, _ reason: String) {
+    private func disconnectSlow(_ session: ServerSession, _ reason: String, mayReply: Bool = false)
+    {
         node.context.metrics.connectionsDisconnected += 1
         logEvent(
             LogEvent(
                 .warning, "slow-connection-closed",
                 ["address": .text(session.connection.peer.description), "reason": .text(reason)]))
+        if mayReply, session.timeOutRequest(node: &node) { return markDirty(session) }
         closeSession(session)
     }
+
+    /// The time after which an HTTP connection without a request is closed.
+    private var httpIdleTimeout: Duration { configuration.clientTimeout * 4 }
 
     /// Runs once a second: updates metrics, resumes accepting, closes connections that are too slow
     /// to send a command or read their replies, and shrinks idle buffers.
@@ -301,7 +307,9 @@ extension Server {
             if session.announceTopology(of: node) { markDirty(session) }
             if session.partialInput == nil { trackPartialInput(session) }
             if isTooSlow(&session.partialInput, session.connection.bytesReceived) {
-                disconnectSlow(session, "request-timeout")
+                disconnectSlow(session, "request-timeout", mayReply: true)
+            } else if let since = session.idleSince, now.instant - since > httpIdleTimeout {
+                closeSession(session)
             } else if isTooSlow(&session.stalledOutput, session.progress) {
                 disconnectSlow(session, "reply-timeout")
             } else if let hungUp = session.lingeringSince, now.instant - hungUp > Self.lingerTimeout

@@ -63,6 +63,8 @@ final class ServerSession {
     @exclusivity(unchecked) var admissionDeadline: Instant?
     /// When the connection is closed unless it has logged in.
     var loginDeadline: Instant?
+    /// When an HTTP connection was accepted.
+    private var acceptTime: Instant?
 
     init(_ connection: Connection, resp: RedisConnection) {
         (id, self.connection, self.resp) = (resp.id, connection, resp)
@@ -72,8 +74,8 @@ final class ServerSession {
         (id, self.connection, self.rpc) = (rpc.id, connection, rpc)
     }
 
-    init(_ connection: Connection, http: HTTPSession) {
-        (id, self.connection, self.http) = (http.id, connection, http)
+    init(_ connection: Connection, http: HTTPSession, now: Instant) {
+        (id, self.connection, self.http, acceptTime) = (http.id, connection, http, now)
     }
 
     init(_ connection: Connection, link: OutboundPeerSession, id: UInt64) {
@@ -110,7 +112,7 @@ final class ServerSession {
             link!.receive(&connection.input, node: &node)
             isClosing = isClosing || link!.state == .closing
         }
-        isPaused = !wantsInput
+        isPaused = !wantsInput || http?.hasYielded == true
     }
 
     var frontend: Frontend { resp != nil ? .resp : http != nil ? .http : .rpc }
@@ -163,7 +165,7 @@ final class ServerSession {
         rpc?.deliver(response, number, node: node, output: &connection.output)
         if http != nil {
             http!.deliver(response, number, node: &node, output: &connection.output)
-            isClosing = isClosing || http!.isClosing
+            (isClosing, isPaused) = (isClosing || http!.isClosing, true)
         }
     }
 
@@ -179,6 +181,10 @@ final class ServerSession {
 
     func deliver(_ keys: KeyspaceQueryResult, _ number: UInt64, node: inout Node) {
         resp?.deliver(keys, number, node: &node, output: &connection.output)
+        if http != nil {
+            http!.deliver(keys, number, node: &node, output: &connection.output)
+            (isClosing, isPaused) = (isClosing || http!.isClosing, true)
+        }
     }
 
     func deliver(_ message: PublishedMessage) {
@@ -202,6 +208,37 @@ final class ServerSession {
         isClosing = true
     }
 
+    /// Lets the client have its outstanding replies, because the node is shutting down.
+    func drain() {
+        isDraining = true
+        http?.drain()
+    }
+
+    /// Answers an HTTP request that arrives too slowly. Returns false for other protocols.
+    func timeOutRequest(node: inout Node) -> Bool {
+        guard http != nil, admissionDeadline == nil else { return false }
+        http!.timeOut(node: &node, output: &connection.output)
+        (isClosing, partialInput) = (true, nil)
+        return true
+    }
+
+    /// Releases what the protocol handler holds in the node, because the connection is closed.
+    func release(node: inout Node) { http?.close(node: &node) }
+
+    /// Whether the response to an HTTP request is not complete or not sent.
+    var hasHTTPRequest: Bool { http.map { $0.hasRequest || !connection.output.isEmpty } ?? false }
+
+    /// Since when an HTTP connection has had no request; nil if it has one, or is not HTTP.
+    var idleSince: Instant? {
+        guard let http, !hasHTTPRequest, !http.awaitsClient else { return nil }
+        return http.lastResponseTime ?? acceptTime
+    }
+
+    /// Whether a part of a request has arrived and only the client can make it proceed.
+    var awaitsClient: Bool {
+        !isPaused && (http?.awaitsClient ?? (!connection.input.isEmpty && !isWaiting))
+    }
+
     /// Returns this connection's CLIENT LIST line, or nil if it is not a Redis connection.
     func summary(_ subscriptions: Subscriptions, now: Instant) -> String? {
         resp?.clientListLine(subscriptions, now: now)
@@ -218,9 +255,11 @@ final class ServerSession {
     /// Whether to read from the socket. Reading continues during a streaming response, a GREP or a
     /// blocking command, so that a disconnect is detected.
     var shouldReadSocket: Bool {
-        if wantsInput || lingeringSince != nil || connection.isNegotiating { return true }
-        let isLongRunning = http?.isStreaming ?? resp?.isInLongCommand ?? false
-        return isLongRunning && connection.input.count < Self.maxInputWhileBlocked
+        if lingeringSince != nil || connection.isNegotiating { return true }
+        // An HTTP handler applies back-pressure by leaving the body in the input buffer.
+        if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
+        if wantsInput { return true }
+        return resp?.isInLongCommand == true && connection.input.count < Self.maxInputWhileBlocked
     }
 
     /// Whether so many replies to a Redis client are unsent that its commands are paused. This
@@ -251,10 +290,11 @@ final class ServerSession {
     var isWaiting: Bool { !(resp?.isIdle ?? true) || (rpc?.pendingRequests ?? 0) > 0 }
 
     /// Whether outstanding replies are still sent after the client has half-closed, as Redis
-    /// clients expect. For RPC, HTTP, greps and blocking commands, a half-close is treated as a
-    /// disconnect.
+    /// and HTTP clients expect. For RPC, GREP, blocking commands and an incomplete HTTP request, a
+    /// half-close is treated as a disconnect.
     var repliesAfterHalfClose: Bool {
-        resp.map { !$0.isIdle && !$0.waitsForGrep && !$0.isBlocked } ?? false
+        if let http { return http.hasRequest && !http.awaitsClient }
+        return resp.map { !$0.isIdle && !$0.waitsForGrep && !$0.isBlocked } ?? false
     }
 
     /// Releases the buffer memory that a burst of traffic allocated.

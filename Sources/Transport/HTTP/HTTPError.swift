@@ -9,20 +9,3 @@ package struct HTTPError: Error, Hashable, Sendable {
         self.reason = reason
     }
 }
-
-/// Size limits for an HTTP request.
-package struct HTTPLimits: Hashable, Sendable {
-    /// The maximum combined size of the request line and headers, in bytes.
-    package var maxHeadSize: Int
-    package var maxHeaderCount: Int
-    /// The maximum size of the request body, in bytes.
-    package var maxBodySize: Int
-
-    package init(
-        maxHeadSize: Int = 16 << 10, maxHeaderCount: Int = 100, maxBodySize: Int = 64 << 20
-    ) {
-        self.maxHeadSize = maxHeadSize
-        self.maxHeaderCount = maxHeaderCount
-        self.maxBodySize = maxBodySize
-    }
-}

@@ -1,3 +1,6 @@
+/// A part of one line of a request.
+typealias HTTPBytes = Slice<UnsafeRawBufferPointer>
+
 /// The parsed first line of an HTTP request, such as `GET /path?query HTTP/1.1`.
 struct HTTPRequestLine {
     let method: String
@@ -6,123 +9,129 @@ struct HTTPRequestLine {
     /// True for HTTP/1.1, false for HTTP/1.0.
     let isHTTP11: Bool
 
-    init(_ line: Substring) throws(HTTPError) {
-        let parts = line.split(separator: " ", omittingEmptySubsequences: false)
-        guard parts.count == 3, isToken(parts[0]), parts[0].utf8.count <= 32 else {
-            throw HTTPError(400, "the request line is malformed")
+    init(_ line: HTTPBytes) throws(HTTPError) {
+        let parts = line.split(separator: UInt8(ascii: " "), omittingEmptySubsequences: false)
+        guard parts.count == 3, parts[0].isToken, parts[0].count <= 32,
+            parts[2].starts(with: "HTTP/".utf8)
+        else { throw HTTPError(400, "the request line is malformed") }
+        isHTTP11 = parts[2].elementsEqual("HTTP/1.1".utf8)
+        guard isHTTP11 || parts[2].elementsEqual("HTTP/1.0".utf8) else {
+            throw HTTPError(505, "only HTTP/1.1 and HTTP/1.0 are supported")
         }
-        switch parts[2] {
-        case "HTTP/1.1": isHTTP11 = true
-        case "HTTP/1.0": isHTTP11 = false
-        default:
-            throw parts[2].hasPrefix("HTTP/")
-                ? HTTPError(505, "only HTTP/1.1 and HTTP/1.0 are supported")
-                : HTTPError(400, "the request line is malformed")
-        }
-        method = String(parts[0])
-        let target = try Self.originForm(parts[1], method: parts[0])
-        let queryStart = target.firstIndex(of: "?")
-        path = String(target[..<(queryStart ?? target.endIndex)])
-        query = queryStart.map { String(target[target.index(after: $0)...]) }
+        method = parts[0].text
+        let target = try Self.originForm(parts[1], method: method)
+        let queryStart = target.firstIndex(of: UInt8(ascii: "?"))
+        let path = target[..<(queryStart ?? target.endIndex)]
+        self.path = path.isEmpty ? "/" : path.text
+        query = queryStart.map { target[($0 + 1)...].text }
     }
 
-    /// Returns the request target in origin form, stripping the scheme and host that a client may
-    /// send when it uses a proxy.
-    private static func originForm(
-        _ target: Substring, method: Substring
-    ) throws(HTTPError) -> Substring {
-        guard target.utf8.allSatisfy({ (0x21..<0x7f).contains($0) && $0 != UInt8(ascii: "#") })
-        else { throw HTTPError(400, "the request target is malformed") }
-        if target.hasPrefix("/") || (target == "*" && method == "OPTIONS") { return target }
-        guard target.lowercased().hasPrefix("http://"), target.utf8.count > 7 else {
-            throw HTTPError(400, "the request target is malformed")
+    /// Returns the request target without the scheme and host that a client may send when it uses
+    /// a proxy.
+    private static func originForm(_ target: HTTPBytes, method: String) throws(HTTPError)
+        -> HTTPBytes
+    {
+        let malformed = HTTPError(400, "the request target is malformed")
+        guard target.allSatisfy({ (0x21..<0x7f).contains($0) && $0 != UInt8(ascii: "#") }) else {
+            throw malformed
         }
-        let rest = target.dropFirst(7).drop { $0 != "/" && $0 != "?" }
-        return rest.hasPrefix("/") ? rest : "/" + rest
+        if target.first == UInt8(ascii: "/") { return target }
+        let text = target.text.lowercased()
+        if text == "*", method == "OPTIONS" { return target }
+        guard let scheme = ["http://", "https://"].first(where: text.hasPrefix), text != scheme
+        else { throw malformed }
+        return target.dropFirst(scheme.count).drop {
+            $0 != UInt8(ascii: "/") && $0 != UInt8(ascii: "?")
+        }
     }
 }
 
-/// The headers of one request. Derives the body length and keep-alive behaviour from them.
-struct HTTPHeaderFields {
-    private(set) var headers: [HTTPHeader] = []
-
-    mutating func add(_ line: Substring, limit: Int) throws(HTTPError) {
-        guard headers.count < limit else {
-            throw HTTPError(431, "too many headers, the limit is \(limit)")
-        }
-        // This also rejects obsolete line folding (obs-fold), because a token cannot start with a
-        // space.
-        guard let colon = line.firstIndex(of: ":"), isToken(line[..<colon]) else {
+extension HTTPHeader {
+    /// Parses a header or trailer line. Obsolete line folding is rejected, because a token cannot
+    /// start with a space.
+    init(line: HTTPBytes) throws(HTTPError) {
+        guard let colon = line.firstIndex(of: UInt8(ascii: ":")), line[..<colon].isToken else {
             throw HTTPError(400, "a header is malformed")
         }
-        headers.append(
-            HTTPHeader(line[..<colon].lowercased(), trimmed(line[line.index(after: colon)...])))
+        self.init(line[..<colon].text.lowercased(), trimmed(line[(colon + 1)...]))
     }
+}
 
-    /// Validates the Host, Expect, Transfer-Encoding and Content-Length headers and returns the
-    /// body length in bytes.
-    func bodyLength(isHTTP11: Bool, limit: Int) throws(HTTPError) -> Int {
-        let hosts = values("host")
-        guard hosts.count == 1 || (hosts.isEmpty && !isHTTP11) else {
+extension HTTPRequest {
+    /// Validates the headers that determine where the request ends (RFC 9112 §6).
+    init(_ line: HTTPRequestLine, _ headers: [HTTPHeader]) throws(HTTPError) {
+        let hosts = headers.count { $0.name == "host" }
+        guard hosts == 1 || (hosts == 0 && !line.isHTTP11) else {
             throw HTTPError(400, "exactly one Host header is required")
         }
-        guard values("expect").isEmpty || expectsContinue else {
+        let expectations = headers.list("expect")
+        guard expectations.isEmpty || expectations == ["100-continue"] else {
             throw HTTPError(417, "only Expect: 100-continue is supported")
         }
-        let lengths = values("content-length")
-        let codings = values("transfer-encoding")
+        let options = headers.list("connection")
+        self.init(
+            method: line.method, path: line.path, query: line.query, headers: headers,
+            keepsAlive: !options.contains("close")
+                && (line.isHTTP11 || options.contains("keep-alive")),
+            acceptsChunkedEncoding: line.isHTTP11,
+            framing: try Self.framing(headers, isHTTP11: line.isHTTP11),
+            expectsContinue: line.isHTTP11 && !expectations.isEmpty)
+    }
+
+    private static func framing(_ headers: [HTTPHeader], isHTTP11: Bool) throws(HTTPError)
+        -> Framing
+    {
+        let lengths = headers.filter { $0.name == "content-length" }.map(\.value)
+        let codings = headers.list("transfer-encoding")
         guard codings.isEmpty else {
             guard lengths.isEmpty, isHTTP11 else {
                 throw HTTPError(
                     400, "Transfer-Encoding cannot be used with Content-Length or HTTP/1.0")
             }
-            throw HTTPError(411, "send a Content-Length instead of a Transfer-Encoding")
+            guard codings == ["chunked"] else {
+                throw HTTPError(400, "the only supported Transfer-Encoding is chunked")
+            }
+            return .chunked
         }
-        guard let length = lengths.first else { return 0 }
+        guard let length = lengths.first else { return .length(0) }
         guard lengths.count == 1, (1...18).contains(length.utf8.count),
             length.utf8.allSatisfy({ (0x30...0x39).contains($0) }), let count = Int(length)
         else { throw HTTPError(400, "the Content-Length is malformed") }
-        guard count <= limit else {
-            throw HTTPError(413, "the body has \(count) bytes, the limit is \(limit)")
-        }
-        return count
-    }
-
-    var expectsContinue: Bool {
-        let expected = values("expect")
-        return expected.count == 1 && expected[0].lowercased() == "100-continue"
-    }
-
-    func keepsAlive(_ isHTTP11: Bool) -> Bool {
-        let options = values("connection").flatMap { $0.lowercased().split(separator: ",") }
-            .map { trimmed($0) }
-        if options.contains("close") { return false }
-        return isHTTP11 || options.contains("keep-alive")
-    }
-
-    private func values(_ name: String) -> [String] {
-        headers.filter { $0.name == name }.map(\.value)
+        return .length(count)
     }
 }
 
-/// Returns `text` without leading and trailing spaces and tabs.
-private func trimmed(_ text: Substring) -> String {
-    var rest = text
-    while let first = rest.utf8.first, first == 0x20 || first == 0x09 { rest.removeFirst() }
-    while let last = rest.utf8.last, last == 0x20 || last == 0x09 { rest.removeLast() }
-    return String(rest)
+extension [HTTPHeader] {
+    /// Returns the comma-separated items of all headers called `name`, including empty items. Only
+    /// ASCII letters are made lowercase: Unicode would turn the Kelvin sign into the k of `chunked`.
+    func list(_ name: String) -> [String] {
+        filter { $0.name == name }.flatMap { header in
+            header.value.utf8.map { (0x41...0x5a).contains($0) ? $0 | 0x20 : $0 }
+                .split(separator: UInt8(ascii: ","), omittingEmptySubsequences: false)
+                .map { trimmed($0) }
+        }
+    }
 }
 
-/// Returns whether `text` is a token as defined by RFC 9110: one or more letters, digits or
-/// permitted punctuation characters.
-private func isToken(_ text: Substring) -> Bool {
-    !text.isEmpty
-        && text.utf8.allSatisfy { byte in
-            switch byte {
-            case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-                UInt8(ascii: "0")...UInt8(ascii: "9"):
-                true
-            default: "!#$%&'*+-.^_`|~".utf8.contains(byte)
-            }
-        }
+extension HTTPBytes {
+    var text: String { String(decoding: self, as: UTF8.self) }
+
+    /// Whether the bytes are a token as defined by RFC 9110.
+    var isToken: Bool { !isEmpty && allSatisfy(\.isHTTPToken) }
+}
+
+extension UInt8 {
+    var isHTTPToken: Bool {
+        (0x61...0x7a).contains(self | 0x20) || (0x30...0x39).contains(self)
+            || "!#$%&'*+-.^_`|~".utf8.contains(self)
+    }
+
+    var isHTTPWhitespace: Bool { self == 0x20 || self == 0x09 }
+}
+
+/// Returns the text without leading and trailing spaces and tabs.
+private func trimmed(_ bytes: some BidirectionalCollection<UInt8>) -> String {
+    var rest = bytes.drop(while: \.isHTTPWhitespace)
+    while rest.last?.isHTTPWhitespace == true { rest.removeLast() }
+    return String(decoding: rest, as: UTF8.self)
 }

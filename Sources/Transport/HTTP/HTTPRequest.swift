@@ -11,8 +11,14 @@ package struct HTTPHeader: Hashable, Sendable {
     }
 }
 
-/// A complete HTTP request. The body is not copied; `body` locates it in the input buffer.
+/// The request line and headers of an HTTP request.
 package struct HTTPRequest: Hashable, Sendable {
+    /// The way in which the end of the body is marked.
+    package enum Framing: Hashable, Sendable {
+        case length(Int)
+        case chunked
+    }
+
     /// The method exactly as sent; methods are case-sensitive.
     package let method: String
     /// The request path, still percent-encoded. Starts with a slash, or is `*`.
@@ -25,29 +31,22 @@ package struct HTTPRequest: Hashable, Sendable {
     /// Whether the client uses HTTP/1.1 and therefore accepts a response with chunked transfer
     /// encoding.
     package let acceptsChunkedEncoding: Bool
-    /// The byte range of the body within the decoder's input.
-    package let body: Range<Int>
+    package let framing: Framing
+    /// Whether the client waits for `100 Continue` before it sends the body.
+    package let expectsContinue: Bool
 
-    /// The size of the request in bytes, including head and body. The caller consumes this many
-    /// bytes.
-    package var length: Int { body.upperBound }
     /// Whether this is a HEAD request, whose response has headers but no body.
     package var isHead: Bool { method == "HEAD" }
 
     /// Returns the value of the first header called `name`, which must be lowercase.
     package func header(_ name: String) -> String? { headers.first { $0.name == name }?.value }
 
-    /// The percent-decoded path segments; `/v1/keys/a%2Fb` has three. Nil if an escape is
-    /// malformed.
-    package var pathSegments: [[UInt8]]? {
-        var parts: [[UInt8]] = []
-        for part in path.utf8.dropFirst().split(
-            separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
-        {
-            guard let decoded = percentDecoded(part, plusIsSpace: false) else { return nil }
-            parts.append(decoded)
-        }
-        return parts
+    /// Returns the comma-separated items of all headers called `name`, in lowercase.
+    package func list(_ name: String) -> [String] { headers.list(name) }
+
+    /// Returns a part of a path without percent-encoding; nil if an escape is malformed.
+    package static func decodedPath(_ text: Substring.UTF8View) -> [UInt8]? {
+        percentDecoded(text, plusIsSpace: false)
     }
 
     /// The percent-decoded query parameters, in order. A parameter without `=` has an empty value.

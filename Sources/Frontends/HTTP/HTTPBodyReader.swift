@@ -1,0 +1,90 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Reads the body of one request: removes the framing, decompresses, and enforces the size limit.
+struct HTTPBodyReader {
+    enum Step {
+        /// Decoded bytes, possibly none. They are valid until `advance`.
+        case bytes(UnsafeRawBufferPointer)
+        case needsInput
+        case end
+    }
+
+    private static let sliceSize = 64 << 10
+    /// The most bytes that are read and dropped after a response, to keep the connection open.
+    private static let maxDiscardedSize = 256 << 10
+
+    private var decoder: HTTPBodyDecoder
+    private var gzip: GzipDecoder?
+    private var encodedSize = 0
+    private var decodedSize = 0
+    /// The bytes of input that the latest step stands for.
+    private var pending = 0
+
+    init(_ request: HTTPRequest) { decoder = HTTPBodyDecoder(request.framing) }
+
+    /// Whether the last byte of the body has been consumed.
+    var isComplete: Bool { decoder.isComplete }
+    /// Whether the rest of the body is known to be small enough for `discard`.
+    var canDiscard: Bool { decoder.remainingLength.map { $0 <= Self.maxDiscardedSize } ?? false }
+
+    mutating func setEncoding(of request: HTTPRequest) throws(HTTPProblem) {
+        let codings = request.list("content-encoding").filter { !$0.isEmpty && $0 != "identity" }
+        guard !codings.isEmpty else { return }
+        guard codings == ["gzip"] || codings == ["x-gzip"] else {
+            throw HTTPProblem(
+                415, "unsupported-media-type",
+                "content encoding is \(codings.joined(separator: ", ").prefix(64)), it must be gzip",
+                headers: [HTTPHeader("accept-encoding", "gzip")])
+        }
+        gzip = GzipDecoder()
+    }
+
+    /// Refuses a body by its Content-Length, before the client sends it.
+    func checkLength(limit: Int) throws(HTTPProblem) {
+        guard let length = decoder.remainingLength, exceeds(limit, encodedSize: length) else {
+            return
+        }
+        throw HTTPProblem(Failure(.tooLarge, "the body has \(length) bytes, the limit is \(limit)"))
+    }
+
+    /// Returns the next part of the body. The caller must call `advance` before the next call.
+    mutating func next(in input: inout IOBuffer, limit: Int) throws(HTTPProblem) -> Step {
+        var bytes: UnsafeRawBufferPointer
+        do throws(HTTPError) {
+            let content = try decoder.content(in: &input)
+            bytes = UnsafeRawBufferPointer(rebasing: content.prefix(Self.sliceSize))
+            pending = bytes.count
+            if let gzip { (pending, bytes) = try gzip.decode(bytes) }
+            if pending == 0, bytes.isEmpty {
+                guard decoder.isComplete else { return .needsInput }
+                try gzip?.finish()
+                return .end
+            }
+        } catch {
+            throw HTTPProblem(error)
+        }
+        encodedSize += pending
+        decodedSize += bytes.count
+        guard decodedSize <= limit, !exceeds(limit, encodedSize: encodedSize) else {
+            let body = gzip == nil ? "body" : "decompressed body"
+            throw HTTPProblem(Failure(.tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
+        }
+        return .bytes(bytes)
+    }
+
+    mutating func advance(_ input: inout IOBuffer) {
+        decoder.consume(pending, of: &input)
+        pending = 0
+    }
+
+    /// Drops the buffered part of a body for which `canDiscard` holds.
+    mutating func discard(_ input: inout IOBuffer) {
+        decoder.consume(min(input.count, decoder.remainingLength ?? 0), of: &input)
+    }
+
+    /// Applies the limit to the bytes as sent. Gzip makes incompressible data slightly larger.
+    private func exceeds(_ limit: Int, encodedSize: Int) -> Bool {
+        gzip == nil ? encodedSize > limit : encodedSize - 1024 - limit / 100 > limit
+    }
+}

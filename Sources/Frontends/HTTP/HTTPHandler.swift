@@ -1,0 +1,80 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// The state machine of one HTTP request. The session does framing, authentication, decompression
+/// and limits, and calls the handler until the response is complete, which may be before the end of
+/// the body. A thrown problem becomes the response; if the response has begun, it closes the
+/// connection.
+protocol HTTPHandler {
+    /// Begins the request, before any of the body is read.
+    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+
+    /// False to apply back-pressure: the session passes no body, and does not end it, meanwhile.
+    var wantsBody: Bool { get }
+
+    /// Takes up to 64 KiB of a streamed body, decoded. The bytes are valid only during the call.
+    mutating func receive(
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem)
+
+    /// Marks the end of the request, also of one without a body. A buffered body is `call.body`.
+    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+
+    /// Takes the response to the request for which `HTTPCall.submit` returned `number`.
+    mutating func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem)
+
+    /// Takes the result of a keyspace query that was started with `HTTPCall.nextRequestID`.
+    mutating func deliver(
+        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem)
+
+    /// Continues after the output has drained or after `HTTPCall.yield`. It may also be called when
+    /// the handler has nothing to do.
+    mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+
+    /// Releases what the handler holds in the node when the request ends for another reason than
+    /// the handler's own response: a problem, a timeout or a disconnect.
+    mutating func cancel(_ call: inout HTTPCall, _ node: inout Node)
+}
+
+extension HTTPHandler {
+    func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {}
+
+    var wantsBody: Bool { true }
+
+    func receive(
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {}
+
+    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {}
+
+    func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) { throw HTTPProblem(unexpected: response) }
+
+    func deliver(
+        _ keys: KeyspaceQueryResult, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {}
+
+    func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {}
+
+    func cancel(_ call: inout HTTPCall, _ node: inout Node) {}
+}
