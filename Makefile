@@ -35,7 +35,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
 	upgrade-test bench bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk \
-	bench-rebalance rebalance-test security-test bench-security grep-parity clean
+	bench-rebalance rebalance-test security-test http-test bench-security grep-parity clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -94,6 +94,12 @@ security-test: release ## check TLS, users and tokens with redis-cli, redis-py, 
 	.build/security-venv/bin/pip install --quiet redis==8.2.1 valkey-glide-sync==2.6.0
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		.build/security-venv/bin/python Scripts/security-test.py
+
+http-test: release ## check the HTTP API with real programs; ONLY=NAME selects one
+	@Scripts/install-packages.sh python3-venv
+	python3 -m venv .build/http-venv
+	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5
+	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/http-venv/bin/python -B Scripts/http-test $(ONLY)
 
 check: lint test sim ## run the CI checks: lint, test and sim
 

@@ -32,9 +32,10 @@ struct HTTPBodyReader {
         let codings = request.list("content-encoding").filter { !$0.isEmpty && $0 != "identity" }
         guard !codings.isEmpty else { return }
         guard codings == ["gzip"] || codings == ["x-gzip"] else {
+            let names = codings.joined(separator: ", ").prefix(64)
             throw HTTPProblem(
                 415, "unsupported-media-type",
-                "content encoding is \(codings.joined(separator: ", ").prefix(64)), it must be gzip",
+                "content encoding is \(names), it must be gzip",
                 headers: [HTTPHeader("accept-encoding", "gzip")])
         }
         gzip = GzipDecoder()

@@ -103,7 +103,7 @@ extension HTTPRequest {
 
 extension [HTTPHeader] {
     /// Returns the comma-separated items of all headers called `name`, including empty items. Only
-    /// ASCII letters are made lowercase: Unicode would turn the Kelvin sign into the k of `chunked`.
+    /// ASCII letters are made lowercase: Unicode would turn the Kelvin sign into a k.
     func list(_ name: String) -> [String] {
         filter { $0.name == name }.flatMap { header in
             header.value.utf8.map { (0x41...0x5a).contains($0) ? $0 | 0x20 : $0 }
