@@ -55,6 +55,9 @@ package struct JSONTokenizer {
         (index, end, depth, isAtFirstItem) = (text.lowerBound, text.upperBound, 0, false)
     }
 
+    /// The position after the latest token.
+    var offset: Int { index }
+
     /// Reads a scalar, or the opening bracket of a container.
     package mutating func nextValue() throws(JSONError) -> Token {
         skipWhitespace()

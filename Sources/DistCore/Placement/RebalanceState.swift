@@ -56,6 +56,9 @@ package struct ClusterSettings: Hashable, Sendable {
     package var values: [String: String] = [:]
     /// The users and tokens by name, as `Account.encoded` gives them. Clients never receive these.
     package var accounts: [String: String] = [:]
+    /// The prefix rules as `PrefixRule.encoded` gives them, by prefix in hexadecimal. Clients
+    /// receive these only in a `TopologyReport`.
+    package var rules: [String: String] = [:]
 
     package init() {}
 }

@@ -34,7 +34,8 @@ extension ByteWriter {
     fileprivate mutating func write(_ settings: ClusterSettings) {
         write(settings.version)
         write(UInt64(settings.values.count))
-        for (name, value) in settings.values.sorted(by: <) + settings.accounts.sorted(by: <) {
+        let maps = [settings.values, settings.accounts, settings.rules]
+        for (name, value) in maps.flatMap({ $0.sorted(by: <) }) {
             write(text: name)
             write(text: value)
         }

@@ -43,11 +43,20 @@ package struct Topology: Hashable, Sendable {
         remainingMoves = countRemainingMoves()
     }
 
-    /// The topology as clients may see it.
+    /// The topology as an administrator may see it.
     package var withoutAccounts: Topology {
         guard !settings.accounts.isEmpty else { return self }
         var copy = self
         copy.settings.accounts = [:]
+        copy.digest = copy.computeDigest()
+        return copy
+    }
+
+    /// The topology as clients need it for routing. Rules name the prefixes of other users.
+    package var withoutAccountsAndRules: Topology {
+        guard !settings.rules.isEmpty else { return withoutAccounts }
+        var copy = self
+        (copy.settings.accounts, copy.settings.rules) = ([:], [:])
         copy.digest = copy.computeDigest()
         return copy
     }

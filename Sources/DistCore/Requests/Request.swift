@@ -113,7 +113,7 @@ extension Response {
     /// The response as a client may see it: its topology has no users and tokens.
     package var withoutAccounts: Response {
         switch self {
-        case .topology(let topology): return .topology(topology.withoutAccounts)
+        case .topology(let topology): return .topology(topology.withoutAccountsAndRules)
         case .topologyReport(var report):
             report.topology = report.topology.withoutAccounts
             return .topologyReport(report)

@@ -12,4 +12,6 @@ package enum TopologyChange: Hashable, Sendable {
     case abort
     /// Changes a cluster setting.
     case set(name: String, value: String)
+    /// Replaces the rule for a key prefix, or deletes it.
+    case rule(prefix: [UInt8], PrefixRule?)
 }

@@ -49,6 +49,8 @@ package struct NodeContext: ~Copyable {
     /// The limit on values that this node writes or stores for other members' clients; see
     /// `SettingsComparison.maxValueSize`.
     var clusterMaxValueSize: Int
+    /// The lifetimes and schemas by key prefix, compiled from the cluster settings.
+    package internal(set) var prefixRules = PrefixRules()
     /// The latest connection attempt by a node of another cluster that has the same name.
     var lastForeignHello: (node: String, at: Instant)?
 

@@ -19,6 +19,7 @@ extension ClusterView {
             return try removing(try members(named: names), force: force)
         case .abort: return try aborting()
         case .set(let name, let value): return try setting(name, to: value)
+        case .rule(let prefix, let rule): return try setting(rule, for: prefix)
         }
     }
 

@@ -7,6 +7,7 @@ extension Node {
     /// flags that they override.
     mutating func applySettings(of new: Topology, after old: Topology?) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
+        context.prefixRules = PrefixRules(new.settings)
         let eviction = context.limits.eviction
         context.configuration = context.configuration.applying(new.settings)
         context.clusterMaxValueSize =

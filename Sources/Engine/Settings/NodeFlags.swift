@@ -65,6 +65,10 @@ struct NodeFlags {
                 index.map { $0..<$0 + 1 } ?? reports.count..<reports.count, with: rows)
         }
         let version = "\(topology.settings.version)"
+        if case let count = topology.settings.rules.count, count > 0 {
+            let value = "\(count) (see grepvine rule list)"
+            reports.append(SettingReport(name: "prefix.rules", value: value, origin: "cluster"))
+        }
         return reports + [
             SettingReport(name: SettingReport.versionName, value: version, origin: "cluster")
         ]

@@ -22,7 +22,7 @@ extension Request {
         case .health: .statistics
         case .repair(let request): request.startsRepair ? Operation(.repair) : .statistics
         case .settings: Operation(.configGet)
-        case .topologyChange(.set): Operation(.configSet)
+        case .topologyChange(.set), .topologyChange(.rule): Operation(.configSet)
         case .topologyChange, .topologyReport, .stopCheck: Operation(.topology)
         case .job: Operation(.jobs)
         case .keyring: Operation(.keyring)
@@ -45,6 +45,9 @@ extension Request {
         case .topologyChange(.abort): "abort the rebalance"
         case .topologyChange(.set(let name, let value)): "config set \(name) \(value)"
         case .job: nil
+        case .topologyChange(.rule(let prefix, nil)): "rule delete \(Key(prefix))"
+        case .topologyChange(.rule(let prefix, let rule?)):
+            "rule set \(Key(prefix)) " + rule.encoded.split(separator: "\n").joined(separator: " ")
         case .keyring(.change): "change the gossip keyring"
         case .repair(let request): request.startsRepair ? "start a repair" : nil
         case .chaos(.set): "inject faults"

@@ -29,9 +29,11 @@ extension MsgpackWriter {
     }
 
     mutating func write(_ settings: ClusterSettings) {
-        writeArray(count: 3)
+        let maps =
+            [settings.values, settings.accounts] + (settings.rules.isEmpty ? [] : [settings.rules])
+        writeArray(count: 1 + maps.count)
         write(settings.version)
-        for map in [settings.values, settings.accounts] {
+        for map in maps {
             writeArray(count: map.count)
             for (name, value) in map.sorted(by: <) {
                 writeArray(count: 2)
@@ -73,10 +75,12 @@ extension MsgpackReader {
     }
 
     mutating func readClusterSettings() throws(MsgpackError) -> ClusterSettings {
-        try enterArray(3)
+        let count = try readArrayCount()
+        guard count == 3 || count == 4 else { throw .invalid("cluster settings") }
         var settings = ClusterSettings()
         settings.version = try readUInt()
         (settings.values, settings.accounts) = (try readStringPairs(), try readStringPairs())
+        if count == 4 { settings.rules = try readStringPairs() }
         return settings
     }
 

@@ -7,6 +7,7 @@ private enum ChangeCode: UInt8 {
     case remove = 3
     case abort = 4
     case set = 5
+    case rule = 6
 }
 
 extension MsgpackWriter {
@@ -19,6 +20,8 @@ extension MsgpackWriter {
             case .remove(let names, let force): (.remove, names, force)
             case .abort: (.abort, [], false)
             case .set(let name, let value): (.set, [name, value], false)
+            case .rule(let prefix, let rule):
+                (.rule, [prefix.hexadecimal] + (rule.map { [$0.encoded] } ?? []), false)
             }
         writeArray(count: 3)
         write(UInt64(fields.code.rawValue))
@@ -66,6 +69,11 @@ extension MsgpackReader {
         case (.remove, _, _): return .remove(strings, force: force)
         case (.abort, 0, false): return .abort
         case (.set, 2, false): return .set(name: strings[0], value: strings[1])
+        case (.rule, 1...2, false):
+            let rule = strings.dropFirst().first.flatMap(PrefixRule.init(encoded:))
+            guard let prefix = [UInt8](hexadecimal: strings[0]), rule != nil || strings.count == 1
+            else { throw .invalid("a prefix rule") }
+            return .rule(prefix: prefix, rule)
         default: throw .invalid("a topology change")
         }
     }

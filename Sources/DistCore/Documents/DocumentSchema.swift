@@ -1,0 +1,52 @@
+/// A compiled schema for JSON documents: a subset of JSON Schema 2020-12, and `x-` keywords that
+/// normalise a document before it is checked (design decision 0081).
+package struct DocumentSchema: Sendable {
+    /// The limit on the text of a schema without whitespace, in bytes.
+    package static let maxSize = 16 << 10
+    /// The limit on the nesting of objects and arrays in a document.
+    package static let maxDocumentDepth = 128
+
+    private static let maxDepth = 32
+
+    /// The schema's JSON text without whitespace.
+    package let text: String
+    private let root: SchemaNode
+
+    /// A schema that no document satisfies.
+    static let rejectingAll = DocumentSchema(text: "false", root: SchemaNode(acceptsAll: false))
+
+    private init(text: String, root: SchemaNode) { (self.text, self.root) = (text, root) }
+
+    /// Compiles a schema.
+    ///
+    /// - Throws: The position in the schema of an unsupported keyword or an invalid value.
+    package init(_ json: [UInt8]) throws(SchemaViolation) {
+        let compact = SchemaReader.compacted(json)
+        guard compact.count <= Self.maxSize else {
+            throw SchemaViolation(
+                .schema,
+                "the schema is \(compact.count) bytes without whitespace, the limit is"
+                    + " \(Self.maxSize)")
+        }
+        var reader = try SchemaReader(json, maxDepth: Self.maxDepth)
+        root = try SchemaNode(from: &reader)
+        try reader.finish()
+        text = String(decoding: compact, as: UTF8.self)
+    }
+
+    /// Normalises and checks a document.
+    ///
+    /// - Returns: The document to store; nil if it is valid and unchanged. Defaults can make it
+    ///   larger than the original.
+    /// - Throws: The first violation in the document.
+    package func apply(to json: UnsafeRawBufferPointer) throws(SchemaViolation) -> [UInt8]? {
+        try apply(to: unsafe [UInt8](json))
+    }
+
+    /// Normalises and checks a document that occupies an array, or `range` of it, without a copy.
+    package func apply(to bytes: [UInt8], in range: Range<Int>? = nil) throws(SchemaViolation)
+        -> [UInt8]?
+    {
+        try SchemaValidator.apply(root, to: bytes, in: range ?? bytes.indices)
+    }
+}
