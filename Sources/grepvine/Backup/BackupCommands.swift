@@ -28,25 +28,20 @@ extension Command {
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
         try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
-            var batch = ReadBatchSizer()
+            var reader = EntryReader(client: client, level: nil, maxBatchSize: 4096)
             while !pages.isFinished {
                 var keys = try await pages.next(client)[...]
                 while !keys.isEmpty {
-                    let next = keys.prefix(batch.size)
-                    keys.removeFirst(next.count)
-                    let entries = try await readBatch(next, client, unreadable: &unreadable)
-                    for key in next {
-                        // Skip keys deleted since they were listed, and internal records such as
-                        // those of open transactions.
-                        guard let entry = entries[key], !entry.contentType.isHidden else {
-                            continue
+                    for (key, result) in try await reader.readBatch(from: &keys) {
+                        switch result {
+                        case .failure(let failure): unreadable.append((key, failure))
+                        case .success(let entry):
+                            try withCommandError { () throws(DataDirectoryError) in
+                                try writer.add(Record(key, entry))
+                            }
+                            progress.add(bytes: entry.value.count)
                         }
-                        try withCommandError { () throws(DataDirectoryError) in
-                            try writer.add(Record(key, entry))
-                        }
-                        progress.add(bytes: entry.value.count)
                     }
-                    batch.adjust(bytes: entries.values.reduce(0) { $0 + $1.value.count })
                     console.showProgress(&progress)
                 }
             }
@@ -67,29 +62,6 @@ extension Command {
             "\(BenchReport.grouped(manifest.keys)) keys"
                 + " (\(ByteSizeFormat.approximate(manifest.bytes))) in \(directory)\n")
         return missing == 0 ? .success : .partial
-    }
-
-    /// Reads a batch of keys. A collection that cannot be reassembled is added to `unreadable`, so
-    /// that it does not prevent the backup of the other keys.
-    private static func readBatch(
-        _ keys: ArraySlice<Key>, _ client: Client,
-        unreadable: inout [(key: Key, failure: Failure)]
-    ) async throws(Failure) -> [Key: Entry] {
-        do {
-            return try await client.get(keys)
-        } catch {
-            guard error.affectsOneKey else { throw error }
-        }
-        var entries: [Key: Entry] = [:]
-        for key in keys {
-            do {
-                entries[key] = try await client.get(key)
-            } catch {
-                guard error.affectsOneKey else { throw error }
-                unreadable.append((key, error))
-            }
-        }
-        return entries
     }
 
     static let backupVerify = Command(
@@ -159,17 +131,6 @@ extension Command {
     }
 }
 
-/// Adapts the number of keys per batched read so that each batch returns about 4 MiB of values.
-struct ReadBatchSizer {
-    private(set) var size = 16
-
-    private static let maxBytes = 4 << 20
-
-    mutating func adjust(bytes: Int) {
-        size = bytes > Self.maxBytes ? max(1, size / 2) : min(4096, size * 2)
-    }
-}
-
 extension BackupManifest {
     /// The message that `backup verify` and `restore` print, or nil if the backup is complete.
     var incompleteWarning: String? {
@@ -178,11 +139,6 @@ extension BackupManifest {
             + " \(BenchReport.grouped(Partition.count)) partitions could not be read in full when"
             + " it was created"
     }
-}
-
-extension Failure {
-    /// Whether a read failed because of the key's value, and not because of the cluster.
-    fileprivate var affectsOneKey: Bool { [.conflict, .dataLoss, .badResponse].contains(code) }
 }
 
 extension Record {

@@ -25,7 +25,8 @@ struct ClientFactory: Sendable {
             credentialError = error
         }
         switch name {
-        case "grep", "keys", "backup create": configuration.grepTimeout = values.duration("timeout")
+        case "grep", "keys", "backup create", "export":
+            configuration.grepTimeout = values.duration("timeout")
         // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
         case "await-sync": break
         case _ where Setting.rebalanceCommands.contains(name): break

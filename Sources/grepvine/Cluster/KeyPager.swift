@@ -13,8 +13,12 @@ struct KeyPager {
     private(set) var gaps = GrepSummary()
 
     /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
-    init(_ values: ResolvedSettings, fromAllOwners: Bool = false) throws(CommandError) {
+    init(
+        _ values: ResolvedSettings, fromAllOwners: Bool = false,
+        consistency: GrepQuery.Consistency = .one
+    ) throws(CommandError) {
         query = GrepQuery("")
+        query.consistency = consistency
         query.options.searchesAllOwners = fromAllOwners
         query.options.inverted = true
         query.output = .keysWithoutMatch

@@ -1,7 +1,8 @@
 /// All subcommands, in the order in which help lists them.
 extension Command {
     static let all: [Command] = [
-        .serve, .dev, .load, .grep, .keys, .get, .set, .del, .ttl, .expire, .lock, .status,
+        .serve, .dev, .load, .import, .export,
+        .grep, .keys, .get, .set, .del, .ttl, .expire, .lock, .status,
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
         .explain, .inspect, .backupCreate, .backupVerify, .backupList, .restore, .repair,
         .awaitSync, .configShow, .configList, .configSet, .certsCreate, .certsClient, .certsRenew,

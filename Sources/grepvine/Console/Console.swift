@@ -12,6 +12,8 @@ struct Console: Sendable {
     let hostName: String
     /// Reads an entire file, for `--config` and `@FILE` arguments.
     let readFile: @Sendable (RawArgument) throws(CommandError) -> [UInt8]
+    /// Registers a closure that the first SIGINT or SIGTERM calls instead of ending the process.
+    var onInterrupt: @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in }
 
     init(
         output: BufferedOutput, errors: BufferedOutput, variables: [String: RawArgument],
@@ -27,11 +29,13 @@ struct Console: Sendable {
 
     /// Returns the console of the running process.
     static func process() -> Console {
-        Console(
+        var console = Console(
             output: BufferedOutput(descriptor: STDOUT_FILENO),
             errors: BufferedOutput(descriptor: STDERR_FILENO),
             variables: CurrentProcess.environment,
             hostName: HostName.current, readFile: FileReader.read)
+        console.onInterrupt = ShutdownSignals.install
+        return console
     }
 
     /// Writes one line to standard error and flushes it.

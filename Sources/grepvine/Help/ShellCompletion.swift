@@ -64,7 +64,7 @@ enum ShellCompletion {
 
 extension Command {
     /// Whether the command's positional arguments are completed as file names.
-    var takesFiles: Bool { ["load", "grep", "set", "keyring add"].contains(name) }
+    var takesFiles: Bool { ["load", "import", "export", "grep", "set", "keyring add"].contains(name) }
 
     static let completion = Command(
         "completion", arguments: "SHELL", arity: 1...1,
@@ -93,7 +93,7 @@ extension Command {
         "ls": "keys", "list": "keys", "scan": "keys", "find": "grep", "search": "grep",
         "rg": "grep", "info": "status", "health": "status", "ping": "status", "stats": "status",
         "nodes": "members", "delete": "del", "rm": "del", "unset": "del",
-        "put": "set", "write": "set", "read": "get", "cat": "get", "import": "load",
+        "put": "set", "write": "set", "read": "get", "cat": "get", "dump": "export",
         "add": "load", "upload": "load", "start": "serve", "run": "serve", "server": "serve",
         "demo": "dev", "persist": "expire", "where": "explain", "rebalance": "topology",
         "decommission": "leave", "drain": "leave", "forget": "remove",

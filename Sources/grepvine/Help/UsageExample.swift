@@ -37,6 +37,9 @@ extension Command {
             "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
             "server",
         ],
+        "import": [
+            "prefix", "key", "ttl", "consistency", "restart", "json", "server", "tls-dir",
+        ],
         "bench": ["resp", "clients", "pipeline", "keys", "seconds", "grep", "server"],
     ]
 
@@ -88,6 +91,16 @@ extension Command {
         "backup list": [
             UsageExample(
                 "backup list /backups", "show the start time, state and size of each backup")
+        ],
+        "import": [
+            UsageExample(
+                "import orders.ndjson --prefix orders/ --key id",
+                "store each line under its id; run it again to resume"),
+            UsageExample("import - --prefix logs/ --ttl 7d", "read standard input, generate keys"),
+        ],
+        "export": [
+            UsageExample("export orders.ndjson --prefix orders/", "save keys, values and expiry"),
+            UsageExample("export --documents --prefix logs/", "print only the JSON documents"),
         ],
         "restore": [
             UsageExample(

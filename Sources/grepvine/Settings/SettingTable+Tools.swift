@@ -1,8 +1,10 @@
-/// The flags of `load` and `bench`.
+import GrepvineDistCore
+
+/// The flags of `load`, `import`, `export` and `bench`.
 extension Setting {
     static let load: [Setting] = [
         Setting(
-            flag: "prefix", .raw("TEXT"), default: .text(""), .load, for: ["load"],
+            flag: "prefix", .raw("TEXT"), default: .text(""), .load, for: ["load", "import"],
             "Prefix to prepend to every key."),
         Setting(
             flag: "strip", .raw("TEXT"), default: .text(""), .load, for: ["load"],
@@ -10,6 +12,25 @@ extension Setting {
         Setting(
             flag: "concurrency", .integer(1...4096), default: .text("64"), .load,
             for: ["load"], "Maximum number of documents in flight."),
+    ]
+
+    static let importAndExport: [Setting] = [
+        Setting(
+            flag: "key", .text("FIELD"), .load, for: ["import"],
+            "Top-level field that holds each document's key. Default: keys are generated."),
+        Setting(
+            flag: "ttl", .duration(.milliseconds(1)...DurationFormat.maxDuration), .load,
+            for: ["import"],
+            "Time until each document expires. Default: the rule for its prefix, or never."),
+        Setting(
+            flag: "restart", .toggle, .load, for: ["import"],
+            "Cancel an unfinished import of this file and start from its first line."),
+        Setting(
+            flag: "retry-for", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .load,
+            for: ["import"], "How long to retry a request while the cluster is unavailable."),
+        Setting(
+            flag: "documents", .toggle, .output, for: ["export"],
+            "Write only the values, one JSON object per line, without keys and expiry times."),
     ]
 
     static let bench: [Setting] = [

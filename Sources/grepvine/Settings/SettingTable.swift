@@ -6,7 +6,7 @@ import GrepvineServer
 extension Setting {
     static let all: [Setting] =
         serve + chaos + repair + rebalance + gossip + tls + connection + credentials + access
-        + topology + grep + load + bench + general + certificates + clientEndpoint
+        + topology + grep + load + importAndExport + bench + general + certificates + clientEndpoint
 
     static func accepted(by command: String) -> [Setting] {
         all.filter { $0.commands.contains(command) }
@@ -180,9 +180,10 @@ extension Setting {
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
+            "import", "export",
         ] + accessCommands + chaosCommands + topologyCommands
 
-    private static let keyListingCommands = ["keys", "backup create"]
+    private static let keyListingCommands = ["keys", "backup create", "export"]
 
     private static let connection: [Setting] = [
         Setting(
@@ -214,7 +215,7 @@ extension Setting {
             "Maximum time to wait for all replicas to be in sync."),
         Setting(
             key: "consistency", .choice(of: Consistency.self), default: .none, .connection,
-            for: ["get", "set", "del", "ttl", "expire", "load", "bench", "restore"],
+            for: ["get", "set", "del", "ttl", "expire", "load", "bench", "restore", "import"],
             "Consistency level: how many replicas must reply. Default: the node's setting."),
         Setting(
             flag: "wait", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .general,
@@ -280,7 +281,7 @@ extension Setting {
             for: [
                 "get", "set", "status", "members", "explain", "repair", "await-sync", "config show",
                 "config set", "config list", "bench", "inspect",
-                "load", "version",
+                "load", "import", "version",
                 "keyring list", "keyring add", "keyring use", "keyring remove",
             ] + accessCommands + chaosCommands + topologyCommands,
             "Print the output as JSON."),

@@ -1,0 +1,59 @@
+import Glibc
+
+/// The destination of an export. A regular file is written as `FILE.partial` and renamed when it
+/// is complete, so that `FILE` never holds a part of an export. A pipe or device is written in
+/// place.
+final class ExportFile {
+    let output: BufferedOutput
+    /// The file that is being written; nil for a pipe or device.
+    let partialPath: RawArgument?
+    private let path: RawArgument
+    private let descriptor: Int32
+
+    init(_ name: RawArgument) throws(CommandError) {
+        var info = stat()
+        let exists = name.bytes.withPath { stat($0, &info) } == 0
+        if exists, info.st_mode & S_IFMT != S_IFREG {
+            (path, partialPath) = (name, nil)
+            descriptor = name.bytes.withPath { open($0, O_WRONLY | O_CLOEXEC) }
+            guard descriptor >= 0 else { throw CommandError("\(name): \(systemError)") }
+        } else {
+            // Renaming onto a symbolic link would replace the link instead of its target.
+            let resolved = name.bytes.withPath { realpath($0, nil) }
+            defer { free(resolved) }
+            path = resolved.map { RawArgument(pointer: $0) } ?? name
+            let partial = RawArgument(path.bytes + ".partial".utf8)
+            partialPath = partial
+            descriptor = try Self.create(partial, mode: exists ? info.st_mode & 0o777 : 0o600)
+        }
+        output = BufferedOutput(descriptor: descriptor)
+    }
+
+    deinit { close(descriptor) }
+
+    /// Makes the file durable and gives it its final name. The output must have been flushed.
+    func commit() throws(CommandError) {
+        guard let partialPath else { return }
+        guard fsync(descriptor) == 0,
+            partialPath.bytes.withPath({ old in path.bytes.withPath { rename(old, $0) } }) == 0
+        else { throw CommandError("\(path): \(systemError)") }
+    }
+
+    func discard() { _ = partialPath?.bytes.withPath { unlink($0) } }
+
+    /// Creates and locks a file, replacing one that an earlier export has left.
+    private static func create(_ path: RawArgument, mode: mode_t) throws(CommandError) -> Int32 {
+        let old = path.bytes.withPath { open($0, O_RDONLY | O_NONBLOCK | O_CLOEXEC) }
+        if old >= 0 {
+            defer { close(old) }
+            guard flock(old, LOCK_EX | LOCK_NB) == 0 else {
+                throw CommandError("\(path): another export is writing this file")
+            }
+            _ = path.bytes.withPath { unlink($0) }
+        }
+        let file = path.bytes.withPath { open($0, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode) }
+        guard file >= 0 else { throw CommandError("\(path): \(systemError)") }
+        _ = flock(file, LOCK_EX | LOCK_NB)
+        return file
+    }
+}
