@@ -98,6 +98,12 @@ extension TypedRequest<JobReport> {
     }
 }
 
+extension TypedRequest<IngestResult> {
+    static func ingest(_ batch: IngestBatch) -> Self {
+        Self(.ingest(batch)) { if case .ingested(let result) = $0 { result } else { nil } }
+    }
+}
+
 extension TypedRequest<NodeHealth> {
     static var health: Self {
         Self(.health) { if case .health(let health) = $0 { health } else { nil } }

@@ -3,7 +3,7 @@
 ///     {"$key":"greeting","type":"text","expires":1800000000000,"value":"hello\n"}
 ///
 /// The first member is `$key`, which distinguishes a record from a plain document. A key or value
-/// that is not UTF-8 is written as `{"bytes":"BASE64"}`. `expires` is optional and counts
+/// that is not text is written as `{"bytes":"BASE64"}`. `expires` is optional and counts
 /// milliseconds since the Unix epoch. `type` is `bytes` if it is absent.
 package struct ExportRecord: Hashable, Sendable {
     /// The reason why a line that begins like a record is not one.

@@ -12,9 +12,13 @@ extension ExportRecord {
     }
 
     private static func write(_ name: String, _ bytes: [UInt8], to json: inout JSONWriter) {
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            return json.member(name, data: bytes)
+        // A control character takes six bytes as an escape, so Base64 is shorter for a bitmap.
+        let controls = bytes.count { $0 < 0x20 && !(0x09...0x0d).contains($0) || $0 == 0x0b }
+        if controls * 8 <= bytes.count, let text = String(validating: bytes, as: UTF8.self) {
+            return json.member(name, text)
         }
-        json.member(name, text)
+        var text: [UInt8] = []
+        Base64.append(bytes, to: &text)
+        json.object(name) { $0.member("bytes", String(decoding: text, as: UTF8.self)) }
     }
 }

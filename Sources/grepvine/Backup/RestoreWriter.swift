@@ -6,7 +6,7 @@ import GrepvineDistCore
 /// collection is a `CollectionUpload`, which the node splits into chunks.
 struct RestoreWriter {
     /// The size in bytes up to which a collection is written as one record, like a string.
-    private static let maxPlainSize = 64 << 10
+    static let maxPlainSize = 64 << 10
     /// The part size of each attempt to upload a collection. Smaller parts get through a slow link
     /// within the node's time limit for one command.
     private static let partSizes = [8 << 20, 2 << 20, 512 << 10, 128 << 10]

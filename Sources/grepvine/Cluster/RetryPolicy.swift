@@ -10,14 +10,12 @@ struct RetryPolicy: Sendable {
     var isStopped: @Sendable () -> Bool = { false }
 
     /// Runs `attempt` until it succeeds, and throws its last failure otherwise.
-    ///
-    /// - Parameter attempt: The request. Its argument is the number of earlier attempts.
-    func run<Value>(_ attempt: (Int) async throws(Failure) -> Value) async throws(Failure) -> Value {
+    func run<Value>(_ attempt: () async throws(Failure) -> Value) async throws(Failure) -> Value {
         var deadline: Instant?
         var count = 0
         while true {
             do {
-                return try await attempt(count)
+                return try await attempt()
             } catch {
                 let now = SystemClock.instant()
                 let end = deadline ?? now + limit

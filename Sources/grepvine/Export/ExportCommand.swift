@@ -74,7 +74,7 @@ private struct ExportRun {
         while !pages.isFinished, !output.isClosed {
             var keys = try await nextPage(client)[...]
             while !keys.isEmpty, !output.isClosed {
-                let batch = try await retries.run { _ throws(Failure) in
+                let batch = try await retries.run { () throws(Failure) in
                     try await reader.readBatch(from: &keys)
                 }
                 for (key, result) in batch { write(key, result) }
@@ -98,8 +98,10 @@ private struct ExportRun {
 
     /// Lists the next page. The first page is not retried, so that a wrong address fails at once.
     private mutating func nextPage(_ client: Client) async throws(Failure) -> [Key] {
-        let (before, policy) = (pages, progress.itemCount == 0 ? RetryPolicy(limit: .zero) : retries)
-        return try await policy.run { _ throws(Failure) in
+        let (before, policy) = (
+            pages, progress.itemCount == 0 ? RetryPolicy(limit: .zero) : retries
+        )
+        return try await policy.run { () throws(Failure) in
             pages = before
             return try await pages.next(client)
         }
@@ -135,10 +137,11 @@ private struct ExportRun {
 extension Entry {
     /// The value as a line of NDJSON, or nil if it is not a JSON object.
     fileprivate var documentLine: [UInt8]? {
-        var json = JSONTokenizer(value, maxDepth: 128, options: .loneSurrogates)
-        guard !contentType.isCollection, (try? json.nextValue()) == .object,
-            (try? json.skipContents(of: .object)) != nil, (try? json.finish()) != nil
-        else { return nil }
+        guard !contentType.isCollection else { return nil }
+        var batch = IngestBatch(prefix: [], keys: .generated(stem: []))
+        batch.documents.append(value, line: 1, ordinal: 0)
+        var scanner = DocumentScanner(batch)
+        guard (try? scanner.scan(batch.documents.entries[0])) != nil else { return nil }
         // In valid JSON, a raw line break can only be white space between tokens.
         return value.filter { $0 != .lineFeed && $0 != UInt8(ascii: "\r") } + [.lineFeed]
     }

@@ -64,7 +64,9 @@ enum ShellCompletion {
 
 extension Command {
     /// Whether the command's positional arguments are completed as file names.
-    var takesFiles: Bool { ["load", "import", "export", "grep", "set", "keyring add"].contains(name) }
+    var takesFiles: Bool {
+        ["load", "import", "export", "grep", "set", "keyring add"].contains(name)
+    }
 
     static let completion = Command(
         "completion", arguments: "SHELL", arity: 1...1,

@@ -77,9 +77,11 @@ struct TransferProgress: Sendable {
         let width = 20
         let done = min(max(0, bytes), totalBytes)
         let filled = done * width / totalBytes
-        let bar = String(repeating: "#", count: filled)
+        let bar =
+            String(repeating: "#", count: filled)
             + String(repeating: "-", count: width - filled)
-        let rest = rate >= 1 ? ", \(Int((Double(totalBytes - done) / rate).rounded(.up))) s left" : ""
+        let rest =
+            rate >= 1 ? ", \(Int((Double(totalBytes - done) / rate).rounded(.up))) s left" : ""
         return (isTerminal ? "[\(bar)] " : "") + "\(done * 100 / totalBytes)%,"
             + " \(BenchReport.grouped(itemCount)) \(unitName),"
             + " \(ByteSizeFormat.approximate(Int(max(0, rate))))/s\(rest)"

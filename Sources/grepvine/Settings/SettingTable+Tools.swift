@@ -21,13 +21,19 @@ extension Setting {
         Setting(
             flag: "ttl", .duration(.milliseconds(1)...DurationFormat.maxDuration), .load,
             for: ["import"],
-            "Time until each document expires. Default: the rule for its prefix, or never."),
+            "Time until each document expires. Default: as exported, or by its prefix rule."),
         Setting(
             flag: "restart", .toggle, .load, for: ["import"],
             "Cancel an unfinished import of this file and start from its first line."),
         Setting(
             flag: "retry-for", .duration(.zero...(.seconds(86_400))), default: .text("60s"), .load,
             for: ["import"], "How long to retry a request while the cluster is unavailable."),
+        Setting(
+            flag: "max-line-size", .bytes(1...(4 << 30)), default: .text("64m"), .load,
+            for: ["import"], "Longer lines are rejected without being held in memory."),
+        Setting(
+            flag: "part-size", .bytes((1 << 10)...(1 << 40)), default: .text("16m"), .load,
+            for: ["import"], "Size of the parts of a file that importers claim; at most 256 parts."),
         Setting(
             flag: "documents", .toggle, .output, for: ["export"],
             "Write only the values, one JSON object per line, without keys and expiry times."),

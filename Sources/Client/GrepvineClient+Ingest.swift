@@ -1,0 +1,11 @@
+package import GrepvineDistCore
+
+extension Client {
+    /// Stores a batch of documents through the node at `address`, or any node if it is nil. After
+    /// a failure some documents may be stored, and the batch can be sent again.
+    package func ingest(
+        _ batch: IngestBatch, at address: Address? = nil
+    ) async throws(Failure) -> IngestResult {
+        try await sendVersion8(.ingest(batch), at: address, timeout: nil)
+    }
+}

@@ -1,0 +1,78 @@
+import GrepvineDistCore
+
+/// The batches of an import that are in flight. Their number and size are bounded, their results
+/// are taken in the order of the input, and two batches that name the same key never overlap.
+struct BatchPipeline {
+    typealias Send = @Sendable (ImportBatch) async throws(Failure) -> IngestResult
+
+    /// The result of a batch, and the position in the input up to which all lines are handled.
+    struct Acknowledgement {
+        let result: IngestResult
+        let endOffset: Int
+        let lines: Range<Int>
+    }
+
+    private struct Pending {
+        let task: Task<Result<IngestResult, Failure>, Never>
+        let keyHashes: Set<Int>
+        let bytes: Range<Int>
+        let lines: Range<Int>
+    }
+
+    /// The most input in flight, which only a single batch can exceed.
+    private static let maxBytes = 8 << 20
+
+    private let window: Int
+    private let send: Send
+    private var pending: [Pending] = []
+    private var offset: Int
+    private var line: Int
+
+    /// - Parameters:
+    ///   - window: The maximum number of batches in flight.
+    ///   - offset: The position of the first batch in the input.
+    ///   - line: The number of its first line.
+    init(window: Int, offset: Int, line: Int, send: @escaping Send) {
+        (self.window, self.offset, self.line, self.send) = (window, offset, line, send)
+    }
+
+    /// Whether a batch that ends at `endOffset` must wait for the oldest one in flight.
+    func mustWait(_ batch: ImportBatch, endOffset: Int) -> Bool {
+        guard let oldest = pending.first else { return false }
+        return pending.count >= window || endOffset - oldest.bytes.lowerBound > Self.maxBytes
+            || pending.contains { !$0.keyHashes.isDisjoint(with: batch.keyHashes) }
+    }
+
+    mutating func start(_ batch: ImportBatch, endOffset: Int, nextLine: Int) {
+        let task = Task { [send] () -> Result<IngestResult, Failure> in
+            do throws(Failure) { return .success(try await send(batch)) } catch {
+                return .failure(error)
+            }
+        }
+        pending.append(
+            Pending(
+                task: task, keyHashes: batch.keyHashes, bytes: offset..<endOffset,
+                lines: line..<nextLine))
+        (offset, line) = (endOffset, nextLine)
+    }
+
+    /// Waits for the oldest batch; nil if none is in flight. A failure cancels the later ones.
+    mutating func next() async throws(Failure) -> Acknowledgement? {
+        guard !pending.isEmpty else { return nil }
+        let oldest = pending.removeFirst()
+        switch await oldest.task.value {
+        case .success(let result):
+            return Acknowledgement(
+                result: result, endOffset: oldest.bytes.upperBound, lines: oldest.lines)
+        case .failure(let failure):
+            await cancel()
+            throw failure
+        }
+    }
+
+    mutating func cancel() async {
+        for batch in pending { batch.task.cancel() }
+        for batch in pending { _ = await batch.task.value }
+        pending = []
+    }
+}

@@ -1,0 +1,94 @@
+import GrepvineClient
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Sends the batches of an import to the cluster's nodes in turn, and repeats failed requests on
+/// other nodes.
+///
+/// `@unchecked Sendable`: the mutable properties are only accessed under `lock`.
+final class BatchSender: @unchecked Sendable {
+    /// How long a node gets no batches after a request to it has failed.
+    private static let avoidance = Duration.seconds(5)
+
+    private let client: Client
+    private let template: IngestBatch
+    private let retries: RetryPolicy
+    private let nodes: [Address]
+    private let lock = Lock()
+    private var turn = 0
+    private var avoidedUntil: [Address: Instant] = [:]
+
+    /// - Parameter template: A batch without documents, which has the options of the import.
+    init(client: Client, nodes: [Address], template: IngestBatch, retries: RetryPolicy) {
+        (self.client, self.nodes, self.template, self.retries) = (client, nodes, template, retries)
+    }
+
+    /// The number of batches in flight that keeps every node busy.
+    var window: Int { min(16, max(2, 2 * nodes.count)) }
+
+    /// Stores a batch. After a failure, some of its lines may be stored.
+    func send(_ batch: ImportBatch) async throws(Failure) -> IngestResult {
+        var result = batch.rejections
+        for step in batch.steps {
+            switch step {
+            case .ingest(let documents): result.add(try await ingest(documents))
+            case .restore(let record, let line): result.add(try await restore(record, line: line))
+            }
+        }
+        return result
+    }
+
+    private func ingest(_ documents: DocumentBuffer) async throws(Failure) -> IngestResult {
+        var batch = template
+        batch.documents = documents
+        return try await retries.run { () throws(Failure) in
+            let node = nextNode()
+            do throws(Failure) {
+                return try await client.ingest(batch, at: node)
+            } catch {
+                let end = SystemClock.instant() + Self.avoidance
+                if let node { lock.withLock { avoidedUntil[node] = end } }
+                throw error
+            }
+        }
+    }
+
+    /// Returns the next node that has not failed recently, or nil to let the client choose.
+    private func nextNode() -> Address? {
+        let now = SystemClock.instant()
+        return lock.withLock {
+            let usable = nodes.filter { avoidedUntil[$0] ?? now <= now }
+            turn += 1
+            return usable.isEmpty ? nil : usable[turn % usable.count]
+        }
+    }
+
+    private func restore(_ record: ExportRecord, line: Int) async throws(Failure) -> IngestResult {
+        func rejection(_ code: String, _ reason: String) -> IngestResult {
+            IngestResult(rejected: 1, errors: [IngestError(line: line, code: code, reason: reason)])
+        }
+        let key = template.prefix + record.key
+        if let reason = Key.validationError(key) {
+            return rejection(IngestError.invalidKey, reason)
+        }
+        var value = StoredValue(record.value, record.contentType, expiry: record.expiry)
+        if case .after(let lifetime) = template.expiration {
+            value.expiry = SystemClock.now().wall + lifetime
+        }
+        let writer = RestoreWriter(client: client, level: template.consistency)
+        do throws(Failure) {
+            try await retries.run { () throws(Failure) in
+                if let failure = await writer.failure(writing: value, to: Key(key)) {
+                    throw failure
+                }
+            }
+            return IngestResult(stored: 1)
+        } catch {
+            guard [.tooLarge, .permissionDenied, .badRequest].contains(error.code) else {
+                throw error
+            }
+            return rejection(error.code.rawValue, error.cause)
+        }
+    }
+}

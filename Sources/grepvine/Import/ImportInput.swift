@@ -1,0 +1,71 @@
+import Glibc
+
+/// A sequence of bytes to import, read in pieces of bounded size.
+protocol ImportSource {
+    /// Returns the next bytes, which are empty if none are available yet, or nil at the end.
+    mutating func read() throws(CommandError) -> ArraySlice<UInt8>?
+}
+
+/// The open file, pipe or standard input of an import.
+final class ImportInput {
+    static let gzipMagic: [UInt8] = [0x1f, 0x8b]
+
+    let name: String
+    /// The number of bytes that `readAvailable` has returned.
+    private(set) var bytesRead = 0
+    private let descriptor: Int32
+    private let isStandardInput: Bool
+
+    /// - Parameter path: The name of a file, or `-` for standard input.
+    init(_ path: RawArgument) throws(CommandError) {
+        isStandardInput = path == "-"
+        name = isStandardInput ? "standard input" : "\(path)"
+        descriptor =
+            isStandardInput ? STDIN_FILENO : path.bytes.withPath { open($0, O_RDONLY | O_CLOEXEC) }
+        guard descriptor >= 0 else { throw CommandError("\(path): \(systemError)") }
+    }
+
+    deinit { if !isStandardInput, descriptor >= 0 { close(descriptor) } }
+
+    /// The current size of a named regular file; nil for an input that can only be streamed.
+    var regularFileSize: Int? {
+        var info = stat()
+        guard !isStandardInput, fstat(descriptor, &info) == 0, info.st_mode & S_IFMT == S_IFREG
+        else { return nil }
+        return Int(info.st_size)
+    }
+
+    var changedError: CommandError {
+        CommandError("\(name) has changed during the import; another run imports it as a new file")
+    }
+
+    /// Reads a range of a regular file.
+    func read(_ range: Range<Int>) throws(CommandError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: range.count)
+        var done = 0
+        while done < range.count {
+            let count = bytes.withUnsafeMutableBytes {
+                pread(descriptor, $0.baseAddress! + done, $0.count - done, range.lowerBound + done)
+            }
+            if count < 0, errno == EINTR { continue }
+            guard count >= 0 else { throw CommandError("\(name): \(systemError)") }
+            guard count > 0 else { throw changedError }
+            done += count
+        }
+        return bytes
+    }
+
+    /// Reads the next bytes of a stream. They are empty if none arrive within 50 milliseconds, and
+    /// nil at the end.
+    func readAvailable() throws(CommandError) -> [UInt8]? {
+        var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        guard poll(&entry, 1, 50) > 0 else { return [] }
+        var bytes = [UInt8](repeating: 0, count: 64 << 10)
+        let count = Glibc.read(descriptor, &bytes, bytes.count)
+        if count < 0, errno == EINTR || errno == EAGAIN { return [] }
+        guard count >= 0 else { throw CommandError("\(name): \(systemError)") }
+        bytes.removeLast(bytes.count - count)
+        bytesRead += count
+        return count == 0 ? nil : bytes
+    }
+}
