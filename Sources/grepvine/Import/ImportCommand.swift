@@ -96,8 +96,8 @@ private struct Importer {
         var reader = StreamReader(input)
         func noteStop() {
             run.report.note(
-                "the import stopped after line \(run.position.counts.lines); some later lines may be"
-                    + " stored, and this input cannot be resumed")
+                "the import stopped after line \(run.position.counts.lines); some later lines may"
+                    + " be stored, and this input cannot be resumed")
         }
         do {
             let isComplete = try await run.load(&reader, from: .init(offset: 0), line: 1) {

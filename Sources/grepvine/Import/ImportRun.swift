@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 
 /// The loop of an import: splits a source into batches, sends them and reports their results.
 final class ImportRun {
@@ -7,6 +8,9 @@ final class ImportRun {
         var offset: Int
         var counts = JobCounts()
     }
+
+    /// The longest time for which a slow producer's lines wait for a full batch.
+    private static let flushInterval = Duration.milliseconds(250)
 
     let report: ImportReport
     /// The acknowledged position in the current source. It stays valid after an error.
@@ -38,13 +42,16 @@ final class ImportRun {
             [sender] batch throws(Failure) in try await sender.send(batch)
         }
         var isAtEnd = false
+        var flushTime = SystemClock.instant() + Self.flushInterval
         do {
             while !isAtEnd, try await continues() {
                 let bytes = try source.read()
                 bytes?.withUnsafeBytes { splitter.append($0) }
-                // A slow producer's lines do not wait for a full batch.
                 let isIdle = bytes?.isEmpty == true
-                if isIdle { splitter.flush() }
+                if isIdle || SystemClock.instant() >= flushTime {
+                    splitter.flush()
+                    flushTime = SystemClock.instant() + Self.flushInterval
+                }
                 isAtEnd = bytes == nil
                 if isAtEnd { splitter.finish() }
                 while let batch = splitter.nextBatch() { try await submit(batch, to: &pipeline) }

@@ -33,7 +33,7 @@ extension Setting {
             for: ["import"], "Longer lines are rejected without being held in memory."),
         Setting(
             flag: "part-size", .bytes((1 << 10)...(1 << 40)), default: .text("16m"), .load,
-            for: ["import"], "Size of the parts of a file that importers claim; at most 256 parts."),
+            for: ["import"], "Size of the parts that importers claim; there are at most 256."),
         Setting(
             flag: "documents", .toggle, .output, for: ["export"],
             "Write only the values, one JSON object per line, without keys and expiry times."),

@@ -1,0 +1,163 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineServer
+import GrepvineTransport
+import Testing
+
+@testable import grepvine
+
+@Suite("import and export")
+struct ImportExportTests {
+    private let node: SingleNodeFixture
+    private let directory: ImportDirectory
+
+    init() throws { (node, directory) = (try SingleNodeFixture(), try ImportDirectory()) }
+
+    private func lines(_ count: Int, _ line: (Int) -> String) throws -> RawArgument {
+        try directory.write((1...count).map { line($0) + "\n" }.joined().utf8)
+    }
+
+    @Test(
+        "a record survives encoding and parsing",
+        arguments: [[], Array("é\n\"\\\r".utf8), [0, 0, 0], [0xff], Array(0...255)] as [[UInt8]])
+    func record(_ bytes: [UInt8]) throws {
+        for type in [ContentType.bytes, .json, .sortedSet, ContentType(rawValue: 7)] {
+            let record = ExportRecord(
+                key: bytes, contentType: type, expiry: WallTime(milliseconds: .max), value: bytes)
+            var line: [UInt8] = []
+            record.appendLine(to: &line)
+            #expect(line.firstIndex(of: 10) == line.count - 1)
+            #expect(line.withUnsafeBytes(ExportRecord.isRecord))
+            #expect(try ExportRecord(parsing: line) == record)
+        }
+    }
+
+    @Test(
+        "a malformed record, or one of an internal type, is refused",
+        arguments: [
+            #""type":"13","value":"""#, #""type":"21","value":"""#, #""type":"text""#,
+            #""value":1"#, #""value":{"bytes":"!"}"#, #""value":"","expires":1.5"#,
+            #""value":"","value":"""#, #""value":"","ttl":1"#, #""value":""}{"#,
+        ])
+    func malformed(_ members: String) {
+        #expect(throws: ExportRecord.FormatError.self) {
+            try ExportRecord(parsing: Array(#"{"$key":"k",\#(members)}"#.utf8))
+        }
+    }
+
+    @Test("rejected lines have their line numbers in the file, and the others are stored")
+    func rejections() async throws {
+        let bad = [1: "nonsense", 150: "[]", 151: "", 299: #"{"other":1}"#]
+        let long = #"{"id":"\#(String(repeating: "x", count: 3000))"}"#
+        let path = try lines(300) { $0 == 200 ? long : bad[$0] ?? #"{"id":\#($0)}"# }
+        let run = await node.run(
+            "import", path, "--key", "id", "--part-size", "1k", "--max-line-size", "100")
+        #expect(run.code == .partial)
+        #expect(run.output.hasPrefix("imported 295 documents, 4 rejected"))
+        for text in ["1: invalid-json", "150: not-an-object", "200: too-large", "299: missing-key"]
+        {
+            #expect(run.errors.contains("\(path):\(text)"), "\(run.errors)")
+        }
+        #expect(await node.run("keys", "--count").output == "295\n")
+    }
+
+    @Test("the last line with a key wins, across batches and parts")
+    func duplicates() async throws {
+        let path = try lines(9000) { #"{"id":\#($0 % 2),"n":\#($0)}"# }
+        #expect(
+            await node.run("import", path, "--key", "id", "--part-size", "100k").code == .success)
+        #expect(await node.run("get", "0").output == #"{"id":0,"n":9000}"#)
+        #expect(await node.run("get", "1").output == #"{"id":1,"n":8999}"#)
+    }
+
+    @Test("a second import of a file writes everything again, under the same generated keys")
+    func repeated() async throws {
+        let path = try lines(200) { #"{"n":\#($0)}"# }
+        #expect(await node.run("import", path, "--prefix", "p/").code == .success)
+        let before = await node.run("export").output
+        #expect(await node.run("del", "--prefix", "p/", "--yes").code == .success)
+        for size: RawArgument in ["1k", "2k"] {
+            let run = await node.run("import", path, "--prefix", "p/", "--part-size", size)
+            #expect(run.code == .success && run.errors.contains("importing it again"))
+            #expect(await node.run("export").output == before)
+        }
+        let documents = await node.run("export", "--documents")
+        #expect(documents.output == directory.read("input"))
+    }
+
+    @Test("an export restores keys, bytes, content types and expiry times")
+    func roundTrip() async throws {
+        let list = Array(
+            String(repeating: String(repeating: "e", count: 99) + "\n", count: 900).utf8)
+        let records: [(key: [UInt8], type: ContentType, value: [UInt8])] = [
+            ([0, 10, 0xfe], .bytes, Array(0...255)), (Array("empty".utf8), .text, []),
+            (Array("json".utf8), .json, Array("{\n \"a\": 1\n}\n".utf8)),
+            (Array("large".utf8), .list, list), (Array("small".utf8), .list, Array("a\nb\n".utf8)),
+        ]
+        let expiry = WallTime(milliseconds: 4_000_000_000_123)
+        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+            for (index, (key, type, value)) in records.enumerated() {
+                try await client.set(
+                    Key(key), value, contentType: type,
+                    expiration: index % 2 == 1 ? .at(expiry) : .never)
+            }
+        }
+        let path = RawArgument(directory.path + "/export")
+        #expect(await node.run("export", path).output.hasPrefix("exported 5 keys"))
+        let other = try SingleNodeFixture()
+        let run = await other.run("import", path)
+        #expect(run.code == .success, "\(run.errors)")
+        try await withClient(ClientConfiguration(seeds: [other.server.address])) { client in
+            for (index, (key, type, value)) in records.enumerated() {
+                let entry = try #require(try await client.get(Key(key)))
+                #expect(entry.value == value && entry.contentType == type)
+                #expect(entry.expiry == (index % 2 == 1 ? expiry : nil))
+            }
+        }
+        #expect(await other.run("export").output == directory.read("export"))
+    }
+
+    @Test("an incomplete or failed export keeps the old file and does not exit with 0")
+    func incomplete() async throws {
+        _ = await node.run("set", "a", "{\n\"n\":1}")
+        _ = await node.run("set", "b", "plain text")
+        let path = try directory.write("old".utf8, to: "out")
+        let run = await node.run("export", path, "--documents")
+        #expect(run.code == .partial && run.errors.contains(#""b" was not exported"#))
+        #expect(directory.read("out") == "old" && directory.read("out.partial") == "{\"n\":1}\n")
+        #expect(
+            await ToolRun(raw: ["export", path, "--server", "127.0.0.1:1"]).code == .unreachable)
+        #expect(directory.read("out") == "old" && directory.read("out.partial") == nil)
+        #expect(await node.run("export", "/dev/full").code == .failure)
+        #expect(await node.run("export", path, "--documents", "--glob", "a").code == .success)
+        #expect(directory.read("out") == "{\"n\":1}\n")
+    }
+
+    @Test("an importer continues after the checkpoint, and waits for a part that another holds")
+    func sharing() async throws {
+        let path = try lines(400) { #"{"id":\#(1000 + $0)}"# }
+        let file = try ImportFile(ImportInput(path), size: 400 * 12)
+        let options = try ImportOptions(ToolRun.values("import", ["--key", "id"]).values)
+        let fingerprint = options.fingerprint(content: file.digest)
+        let work = ImportJob(name: "", size: file.size, fingerprint: fingerprint, partSize: 1200)
+        let (id, address) = ("import-\(fingerprint.prefix(24))", node.server.address)
+        try await withClient(ClientConfiguration(seeds: [address])) { client in
+            _ = try await client.job(.create(.importFile(work), id: id))
+            let lease = try #require(try await client.job(.claim(id, worker: "other")).lease)
+            async let importing = ToolRun(raw: [
+                "import", path, "--key", "id", "--server", "\(address)",
+            ])
+            let deadline = ContinuousClock.now + .seconds(60)
+            let half = JobProgress(cursor: 600, counts: JobCounts(applied: 50))
+            while try await client.job(.report(lease, half, .checkpoint)).job.doneParts < 3 {
+                try #require(ContinuousClock.now < deadline)
+                try await Task.sleep(for: .milliseconds(20))
+            }
+            _ = try await client.job(.report(lease, half, .release))
+            let run = await importing
+            #expect(run.code == .success)
+            #expect(run.output.hasPrefix("imported 400 documents (350 by this run)"))
+        }
+        #expect(await node.run("keys", "--count").output == "350\n")
+    }
+}
