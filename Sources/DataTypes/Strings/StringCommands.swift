@@ -131,7 +131,8 @@ extension AtomicCommand {
     }
 
     /// Implements `SET key VALUE [NX | XX | IFEQ VALUE] [GET] [KEEPTTL | (EX | PX | EXAT | PXAT)
-    /// TIME]`. The Swift client's `update` adds `KEEPTYPE`, which keeps a string's content type.
+    /// TIME]`. The Swift client's `update` adds `KEEPTYPE`, which keeps a string's content type,
+    /// and a conditional PUT over HTTP adds `CONTENTTYPE TAG`, which sets it.
     private static let set: Handler = { (value, arguments, context) throws(CommandFailure) in
         var new = StoredValue(try arguments[1])
         var condition: String?
@@ -145,6 +146,15 @@ extension AtomicCommand {
             case "GET": returnsOld = true
             case "KEEPTYPE":
                 guard let type = value?.contentType, !type.isCollection else { break }
+                new = StoredValue(new.bytes, type, expiry: new.expiry)
+            case "CONTENTTYPE":
+                index += 1
+                guard index < arguments.count,
+                    let type = UInt8(exactly: try arguments.integer(index)).map({
+                        ContentType(rawValue: $0)
+                    }),
+                    [.bytes, .text, .json].contains(type)
+                else { throw .syntax }
                 new = StoredValue(new.bytes, type, expiry: new.expiry)
             case "NX", "XX", "IFEQ":
                 guard condition == nil else { throw .syntax }

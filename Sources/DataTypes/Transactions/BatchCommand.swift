@@ -14,13 +14,17 @@ extension AtomicCommand {
     package static let watch = AtomicCommand("exists")
 
     /// Runs several commands on one key atomically. The first argument is a precondition: empty for
-    /// none, `-` if the key must not exist, or the expected version. Each command follows, preceded
-    /// by its argument count. The reply is null if the precondition fails.
+    /// none, `-` if the key must not exist, the expected version, or a `VersionPrecondition`. Each
+    /// command follows, preceded by its argument count. The reply is null if the condition fails.
     static let batchHandler: Handler = {
         (value, arguments, context) throws(CommandFailure) in
         let condition = String(decoding: try arguments[1], as: UTF8.self)
         if condition == "-" {
             guard value == nil else { return .null }
+        } else if let precondition = VersionPrecondition(condition) {
+            guard precondition.holds(for: context.version, hasValue: value != nil) else {
+                return .null
+            }
         } else if !condition.isEmpty {
             guard let version = Version(condition) else { throw .syntax }
             guard context.version?.watched(hasValue: value != nil) == version else { return .null }

@@ -40,6 +40,9 @@ extension AtomicCommand {
         /// The key still has this version: it has been neither written nor deleted since. `.zero`
         /// stands for a key with no record.
         case hasVersion(Version)
+        /// The key meets the precondition. The version in the response is then that of the value
+        /// which the batch left, because the batch is the last command of its Paxos round.
+        case meets(VersionPrecondition)
     }
 
     /// Creates a batch of commands on the same key that execute in order as one atomic step. As
@@ -52,6 +55,7 @@ extension AtomicCommand {
             case .always: ""
             case .isAbsent: "-"
             case .hasVersion(let version): version.description
+            case .meets(let precondition): precondition.text
             }
         var arguments = [Array("together".utf8), Array(text.utf8)]
         for command in commands {
@@ -59,6 +63,12 @@ extension AtomicCommand {
             arguments += command.arguments
         }
         self.init(arguments)
+    }
+
+    /// Whether this is a batch with the condition `meets`.
+    package var hasPrecondition: Bool {
+        arguments.count > 1 && arguments[1].first == VersionPrecondition.marker
+            && name == "together"
     }
 
     /// Whether this is a batch that executes only if the key still has a given version.

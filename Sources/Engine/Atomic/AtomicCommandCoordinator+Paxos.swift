@@ -163,6 +163,8 @@ extension AtomicCommandCoordinator {
                 replies.append(command.apply(inBatchTo: &value, commandContext))
             }
             missingChunks.collect(from: &value)
+            // The round's version becomes this command's ETag, so no other change may follow.
+            if command.hasPrecondition, replies.last != .null { break }
         }
         guard !missingChunks.rollBackIfNeeded(&value) else { return (replies, false) }
         // WATCH pairs this reply with the round's version, so both must describe the final value.
