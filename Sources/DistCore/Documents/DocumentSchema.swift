@@ -12,6 +12,9 @@ package struct DocumentSchema: Sendable {
     package let text: String
     private let root: SchemaNode
 
+    /// A schema that every JSON text satisfies.
+    package static let acceptingAll = DocumentSchema(
+        text: "true", root: SchemaNode(acceptsAll: true))
     /// A schema that no document satisfies.
     static let rejectingAll = DocumentSchema(text: "false", root: SchemaNode(acceptsAll: false))
 

@@ -113,6 +113,14 @@ public struct GrepQuery: Hashable, Sendable {
 
     /// Creates a query for `pattern` with default settings.
     public init(_ pattern: String) { self.pattern = pattern }
+
+    /// Returns the equivalent of `grep --files-without-match -v ''`, which selects every key,
+    /// including collections and keys with empty or binary values.
+    package static func listingKeys(withPrefix prefix: [UInt8] = []) -> GrepQuery {
+        var query = GrepQuery("")
+        (query.options.inverted, query.output, query.keyPrefix) = (true, .keysWithoutMatch, prefix)
+        return query
+    }
 }
 
 extension GrepQuery {

@@ -19,6 +19,7 @@ package enum PrometheusRenderer {
         rebalancing(node, &report)
         access(node, &report)
         http(node.metrics.http, &report)
+        httpKeys(node.metrics.httpKeys, &report)
         gossip(node, &report)
         gossipEncryption(node, &report)
         greps(node, &report)

@@ -44,6 +44,7 @@ struct HTTPRoute: Sendable {
 
     static let table: [HTTPRoute] = [
         monitoring,
+        keys,
         grep,
     ].flatMap { $0 }
 

@@ -27,10 +27,8 @@ extension Command {
     }
 
     private static func requireEmpty(_ client: Client) async throws {
-        var query = GrepQuery("")
+        var query = GrepQuery.listingKeys()
         query.options.searchesAllOwners = true
-        query.options.inverted = true
-        query.output = .keysWithoutMatch
         query.limit = 1
         for try await case .hit(let hit) in client.grep(query) {
             let key = JSONWriter.quoted(hit.key.description)

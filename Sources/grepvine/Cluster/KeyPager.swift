@@ -1,9 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Lists the cluster's keys in order, one page at a time. It uses the equivalent of `grep
-/// --files-without-match -v ''`, which selects every key, including those with empty or binary
-/// values.
+/// Lists the cluster's keys in order, one page at a time.
 struct KeyPager {
     private static let pageSize = 50_000
 
@@ -17,12 +15,9 @@ struct KeyPager {
         _ values: ResolvedSettings, fromAllOwners: Bool = false,
         consistency: GrepQuery.Consistency = .one
     ) throws(CommandError) {
-        query = GrepQuery("")
+        query = .listingKeys(withPrefix: values.rawValue("prefix")?.bytes ?? [])
         query.consistency = consistency
         query.options.searchesAllOwners = fromAllOwners
-        query.options.inverted = true
-        query.output = .keysWithoutMatch
-        query.keyPrefix = values.rawValue("prefix")?.bytes ?? []
         query.filter.globs = values.texts("glob")
         query.limit = Self.pageSize
         try GrepCommandOptions.check(query.filter)

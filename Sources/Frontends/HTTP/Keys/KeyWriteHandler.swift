@@ -1,0 +1,147 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// The handler of PUT and DELETE for one key. A request with a precondition becomes an atomic
+/// command (rule C1), and any other an ordinary write.
+struct KeyWriteHandler: HTTPHandler {
+    private var request: KeyRequest
+    private let isDelete: Bool
+    private var expiration = Expiration.never
+
+    private var isConditional: Bool { !request.precondition.isEmpty }
+    /// Whether the request changes an existing value, whose type and expiry then stay by default.
+    private var isEdit: Bool { request.precondition.required != nil }
+
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        request = try KeyRequest(call)
+        isDelete = call.request.method == "DELETE"
+    }
+
+    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        // The outcome of a precondition reveals the version.
+        let access: KeyAccess = isConditional ? .readWrite : .write
+        try call.authorize(
+            Operation(isDelete ? .delete : .set, keys: [(request.key.bytes, access)]), &node)
+        if isConditional { try checkConditionalWrite(node) }
+        guard !isDelete else { return }
+        guard call.request.header("content-range") == nil else {
+            throw .badRequest("a PUT replaces the whole value, so it cannot have a Content-Range")
+        }
+        call.bodyLimit = node.context.limits.maxValueSize
+        let header = try Self.expiration(call.request.header(KeyRequest.ttlHeader))
+        let rule = node.context.prefixRules.ttl(for: request.key).map(Expiration.after)
+        expiration =
+            try Self.expiration(call.text("ttl")) ?? header ?? (isEdit ? .keep : rule ?? .never)
+    }
+
+    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        let (key, level) = (request.key, request.level)
+        guard !isDelete else {
+            call.submit(
+                isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), &node)
+            return
+        }
+        let (value, type) = try document(in: call, &node)
+        if let failure = node.context.sizeFailure(ofValue: value.count) {
+            throw HTTPProblem(failure)
+        }
+        call.submit(
+            isConditional
+                ? conditional(setCommand(value, type))
+                : .set(key, value: value, type ?? .bytes, expiration, level), &node)
+    }
+
+    mutating func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        let (version, existed) = try result(of: response, &node)
+        request.session.record(version, of: request.key)
+        var headers = [HTTPHeader(KeyRequest.sessionHeader, request.session.text)]
+        guard !isDelete else {
+            headers += request.finish(existed ? .deleted : .miss, &node)
+            guard existed else { throw request.notFound(headers) }
+            return call.respond(204, headers: headers, &output)
+        }
+        headers += [.entityTag(version)] + request.finish(.written, &node)
+        if case .after(let time) = expiration { headers.append(.timeToLive(time)) }
+        call.respond(existed ? 204 : 201, headers: headers, &output)
+    }
+
+    /// Returns the version that was written, and whether the key may have had a value before.
+    private func result(of response: Response, _ node: inout Node) throws(HTTPProblem)
+        -> (version: Version, existed: Bool)
+    {
+        switch response {
+        case .written(let receipt): return (receipt.version, receipt.existed)
+        case .atomic(.null, _):
+            throw request.preconditionFailed(
+                "the key does not meet the precondition; nothing was written",
+                request.finish(.preconditionFailed, &node))
+        case .atomic(.array(let replies), let version):
+            if case .error(let text)? = replies.last { throw .badRequest(text) }
+            return (version, replies.first == .integer(1))
+        default: throw HTTPProblem(unexpected: response)
+        }
+    }
+
+    private func checkConditionalWrite(_ node: borrowing Node) throws(HTTPProblem) {
+        guard request.level != .all else {
+            throw .badRequest("a conditional write is decided by a quorum, so it cannot use ALL")
+        }
+        guard let topology = node.topology, topology.settings.version == 0,
+            topology.members.count > 1
+        else { return }
+        let text = "conditional writes work once all members are upgraded and running"
+        throw HTTPProblem(Failure(.notReady, text + "; nothing was written"))
+    }
+
+    /// Returns the value to store, and its type unless the request states none.
+    private func document(in call: HTTPCall, _ node: inout Node) throws(HTTPProblem)
+        -> (value: [UInt8], type: ContentType?)
+    {
+        let type = call.request.header("content-type").flatMap(ContentType.init(mediaType:))
+        let rule = node.context.prefixRules.schema(for: request.key)
+        guard let schema = rule ?? (type == .json ? .acceptingAll : nil) else {
+            return (call.body, type)
+        }
+        do throws(SchemaViolation) {
+            return (try schema.apply(to: call.body) ?? call.body, .json)
+        } catch {
+            node.context.metrics.httpKeys[.invalidDocument] += 1
+            throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
+        }
+    }
+
+    /// Returns the request that runs `command` if the precondition holds. Its first reply says
+    /// whether the key had a value.
+    private func conditional(_ command: AtomicCommand) -> Request {
+        let commands = [AtomicCommand("exists"), command]
+        return .atomic(
+            request.key, AtomicCommand(batching: commands, if: .meets(request.precondition)))
+    }
+
+    private func setCommand(_ value: [UInt8], _ type: ContentType?) -> AtomicCommand {
+        var options =
+            type.map { ["CONTENTTYPE", "\($0.rawValue)"] } ?? (isEdit ? ["KEEPTYPE"] : [])
+        if expiration == .keep { options.append("KEEPTTL") }
+        if case .after(let time) = expiration { options += ["PX", "\(time.wholeMilliseconds)"] }
+        return AtomicCommand([Array("set".utf8), value] + options.map { Array($0.utf8) })
+    }
+
+    private static func expiration(_ text: String?) throws(HTTPProblem) -> Expiration? {
+        guard let text else { return nil }
+        if text == "keep" { return .keep }
+        guard let lifetime = PrefixRule.Lifetime(text) else {
+            throw .badRequest(
+                "the lifetime must be never, keep, or a duration with a unit, such as 90s or 7d,"
+                    + " from 1ms to 100 years")
+        }
+        return lifetime.duration.map(Expiration.after) ?? .never
+    }
+}
