@@ -96,9 +96,9 @@ security-test: release ## check TLS, users and tokens with redis-cli, redis-py, 
 		.build/security-venv/bin/python Scripts/security-test.py
 
 http-test: release ## check the HTTP API with real programs; ONLY=NAME selects one
-	@Scripts/install-packages.sh python3-venv
+	@Scripts/install-packages.sh python3-venv ccache gcc
 	python3 -m venv .build/http-venv
-	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5
+	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5 sccache==0.16.0
 	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/http-venv/bin/python -B Scripts/http-test $(ONLY)
 
 check: lint test sim ## run the CI checks: lint, test and sim
