@@ -1,4 +1,5 @@
 import GrepvineClient
+import GrepvineDistCore
 import GrepvineServer
 import GrepvineTransport
 import Testing
@@ -103,6 +104,20 @@ final class AccessTests {
         }
     }
 
+    @Test("a user who may write under a prefix cannot change its rule, or see any rule")
+    func prefixRules() async throws {
+        try await start(1)
+        #expect(await run("rule set other/ --ttl 1d").code == .success)
+        let token = await run("token create --role write --prefix team/").output.trimmed
+        try await withClient(client(.token(token))) { client in
+            let change = TopologyChange.rule(
+                prefix: Array("team/".utf8), PrefixRule(lifetime: .unlimited))
+            #expect(await code { try await client.change(topology: change) } == .permissionDenied)
+            let topology = try await client.topology()
+            #expect(topology.settings.rules.isEmpty)
+        }
+    }
+
     @Test("the commands create, list, use and remove users and tokens")
     func commands() async throws {
         try await start(1)
@@ -122,7 +137,7 @@ final class AccessTests {
         let backup = directory.path + "-backup"
         for line in [
             "get other/a", "set team/a x", "status", "user list", "backup create \(backup)",
-            "await-sync --timeout 5s", "repair",
+            "await-sync --timeout 5s", "repair", "rule list", "rule set team/ --ttl 1d",
         ] {
             let refused = await run(line, variables: ["GREPVINE_TOKEN": token])
             #expect(

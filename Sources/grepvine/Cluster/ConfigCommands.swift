@@ -72,7 +72,7 @@ struct ClusterSettingList {
     }
 }
 
-/// The result of `config set`: which members have applied the new version of the settings.
+/// The result of a change of the cluster settings: which members have applied the new version.
 struct SettingRollout: Sendable {
     let name: String
     /// The topology that contains the change.
@@ -114,9 +114,11 @@ struct SettingRollout: Sendable {
         ClusterSettingList(topology).values.first { $0.name == name }?.value
     }
 
-    var text: String {
+    var text: String { text(value: value ?? "changed") }
+
+    func text(value: String) -> String {
         var text =
-            "\(name) is \(value ?? "changed") in settings version \(topology.settings.version),"
+            "\(name) is \(value) in settings version \(topology.settings.version),"
             + " applied by \(applied.count) of \(topology.members.count) members\n"
         for member in names(where: down.contains) {
             text += "  \(member) is down, and applies it when it returns\n"
@@ -131,12 +133,16 @@ struct SettingRollout: Sendable {
         JSONWriter.line { json in
             json.member("name", name)
             json.member("value", value)
-            json.member("version", Int(clamping: topology.settings.version))
-            json.member("applied", names(where: applied.contains))
-            json.member("down", names(where: down.contains))
-            json.member("pending", pending)
+            writeProgress(to: &json)
             json.member("moves", topology.remainingMoves)
         }
+    }
+
+    func writeProgress(to json: inout JSONWriter) {
+        json.member("version", Int(clamping: topology.settings.version))
+        json.member("applied", names(where: applied.contains))
+        json.member("down", names(where: down.contains))
+        json.member("pending", pending)
     }
 }
 

@@ -178,6 +178,13 @@ extension Command {
             UsageExample(
                 "config set weight.a 200", "give node a twice the usual share of the keys"),
         ],
+        "rule set": [
+            UsageExample(
+                "rule set logs/ --ttl 7d --schema log.json", "check logs, and keep them for a week")
+        ],
+        "rule list": [UsageExample("rule list --json", "print all rules with their schemas")],
+        "rule show": [UsageExample("rule show logs/web/1", "show what applies to this key")],
+        "rule delete": [UsageExample("rule delete logs/", "stop checking and expiring new logs")],
         "certs create": [
             UsageExample("certs create tls --hosts a,b,c", "prepare a cluster of three machines")
         ],

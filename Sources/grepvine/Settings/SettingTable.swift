@@ -6,7 +6,8 @@ import GrepvineServer
 extension Setting {
     static let all: [Setting] =
         serve + chaos + repair + rebalance + gossip + tls + connection + credentials + access
-        + topology + grep + load + importAndExport + bench + general + certificates + clientEndpoint
+        + topology + grep + load + importAndExport + bench + general + prefixRules + certificates
+        + clientEndpoint
 
     static func accepted(by command: String) -> [Setting] {
         all.filter { $0.commands.contains(command) }
@@ -181,7 +182,7 @@ extension Setting {
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
             "import", "export",
-        ] + accessCommands + chaosCommands + topologyCommands
+        ] + accessCommands + ruleCommands + chaosCommands + topologyCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
 
@@ -283,7 +284,7 @@ extension Setting {
                 "config set", "config list", "bench", "inspect",
                 "load", "import", "version",
                 "keyring list", "keyring add", "keyring use", "keyring remove",
-            ] + accessCommands + chaosCommands + topologyCommands,
+            ] + accessCommands + ruleCommands + chaosCommands + topologyCommands,
             "Print the output as JSON."),
         Setting(
             flag: "color", .choice(["auto", "always", "never"]), default: .text("auto"), .output,
