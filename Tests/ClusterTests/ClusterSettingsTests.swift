@@ -17,6 +17,39 @@ extension ClusterTests {
             try cluster.redis(index).call("CONFIG", "GET", "maxmemory-policy").elements?.last?.text
         }
 
+        @Test("a rule is audited, reaches every node and survives a restart of all of them")
+        func rules() async throws {
+            try await ProcessCluster.run(starting: false) { cluster in
+                let directory = cluster.directory.path
+                for index in 0..<3 {
+                    cluster.plans[index].arguments += ["--data", "\(directory)/data\(index)"]
+                    try cluster.start(index)
+                }
+                try await cluster.waitReady()
+                try #"{ "required": ["id"] }"#.write(
+                    toFile: directory + "/schema", atomically: false, encoding: .utf8)
+                for line in ["logs/ --ttl 7d --schema \(directory)/schema", "logs/a --ttl 1h"] {
+                    let set = try await Self.tool("rule set \(line)", at: 0, cluster)
+                    try #require(set.output.contains("applied by 3 of 3"), "\(set.output)")
+                }
+                #expect((0..<3).contains { cluster.log($0).contains("rule set logs/a 1h") })
+                for index in 0..<3 { cluster.kill9(index) }
+                for index in 0..<3 { try cluster.start(index) }
+                try await cluster.waitReady()
+                let shown = try await Self.tool("rule show logs/abc", at: 2, cluster).output
+                let schema = #"schema (from logs/): {"required":["id"]}"#
+                #expect(shown == "ttl (from logs/a): 1h\n\(schema)\n")
+                let settings = try await Self.tool("config show", at: 1, cluster).output
+                #expect(settings.contains("2 (see grepvine rule list)"))
+                for code: Int32 in [0, 1] {
+                    #expect(try await Self.tool("rule delete logs/", at: 1, cluster).code == code)
+                }
+                let list = try await Self.tool("rule list --json", at: 0, cluster).output
+                let rule = #"{"prefix":"logs/a","ttl":"1h","schema":null,"anyValue":false}"#
+                #expect(list == "{\"rules\":[\(rule)]}\n")
+            }
+        }
+
         @Test("the safe flag wins at formation, and config set changes all nodes for good")
         func change() async throws {
             try await ProcessCluster.run(starting: false) { cluster in
