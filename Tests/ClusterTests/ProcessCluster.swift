@@ -123,10 +123,15 @@ final class ProcessCluster {
         try Self.http(port: plans[index].httpPort, path)
     }
 
-    static func http(port: UInt16, _ path: String) throws -> (status: Int, body: String) {
-        let socket = try TCPSocket(port: port, timeout: .seconds(2))
-        try socket.write(
-            Array("GET \(path) HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n".utf8))
+    static func http(
+        port: UInt16, _ path: String, method: String = "GET", header: String? = nil,
+        body content: String = "", timeout: Duration = .seconds(2)
+    ) throws -> (status: Int, body: String) {
+        let socket = try TCPSocket(port: port, timeout: timeout)
+        let length = method == "GET" ? nil : "Content-Length: \(content.utf8.count)"
+        let head = ["\(method) \(path) HTTP/1.1", "Host: x", "Connection: close", header, length]
+        let lines = head.compactMap(\.self) + ["", content]
+        try socket.write(Array(lines.joined(separator: "\r\n").utf8))
         let text = String(decoding: try socket.readToEnd(), as: UTF8.self)
         let status = text.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? 0
         let body = text.split(separator: "\r\n\r\n", maxSplits: 1).dropFirst().first ?? ""

@@ -3,9 +3,12 @@ import GrepvineTransport
 import Testing
 
 extension CrossedFeature {
-    static let all = [backup, grep, keys, del, expiry, eviction, fullMemory, flushAll, restart]
+    static let all = [
+        backup, grep, keys, del, expiry, eviction, fullMemory, flushAll, restart, httpKeys, ingest,
+        quorumGrep, jobs, exportAndImport,
+    ]
 
-    static let backup = CrossedFeature(name: "backup and restore") { cluster in
+    static let backup = CrossedFeature(name: "backup and restore", flushes: true) { cluster in
         try cluster.delete(cluster.createGroup("deleted"))
         try cluster.modify(cluster.createGroup("modified"))
         try await cluster.awaitSync()
@@ -100,7 +103,9 @@ extension CrossedFeature {
         try filler.release()
     }
 
-    static let flushAll = CrossedFeature(name: "FLUSHALL", flags: ["--enable-chaos"]) { cluster in
+    static let flushAll = CrossedFeature(name: "FLUSHALL", flags: ["--enable-chaos"], flushes: true)
+    { cluster in
+        cluster.systemRecordBytes = 0
         try cluster.perform([["FLUSHALL"]], on: nil)
         cluster.expectAbsent(cluster.values.map(\.key))
         try await cluster.checkEverything()

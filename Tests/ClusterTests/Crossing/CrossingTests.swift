@@ -20,9 +20,11 @@ extension ClusterTests {
 
         /// Runs a scenario between the steps that all columns share.
         private static func run(_ feature: CrossedFeature, on cluster: ModelCluster) async throws {
+            try await cluster.createSystemRecords()
             try cluster.createGroup("plain")
             try cluster.createGroup("expiring", expiring: true)
             try await feature.scenario(cluster)
+            try await cluster.checkSystemRecords(exist: !feature.flushes)
             try await cluster.checkEverything()
 
             let survivors = cluster.values.filter(\.exists).map(\.key)
@@ -41,6 +43,8 @@ struct CrossedFeature: Sendable, CustomTestStringConvertible {
     var flags: [String] = []
     /// Whether each node has a data directory.
     var isPersistent = false
+    /// Whether the scenario sends FLUSHALL, which also removes jobs and idempotency keys.
+    var flushes = false
     /// Uses the feature and updates the model. The cluster starts with two values of each kind, in
     /// the groups `plain` and `expiring`, and is compared with the model afterwards.
     let scenario: @Sendable (ModelCluster) async throws -> Void

@@ -11,6 +11,9 @@ extension ModelCluster {
 
     /// Compares the cluster with the model in every way that a client can read it.
     func checkEverything() async throws {
+        try await checkGrep(atQuorum: true)
+        compare(try listOverHTTP().map(\.key), from: "GET /v1/keys") { _ in true }
+        for value in values { try checkOverHTTP(value) }
         for node in nodes {
             for value in values { try checkContents(of: value, through: node) }
         }
@@ -81,8 +84,11 @@ extension ModelCluster {
 
     /// Checks that `grepvine grep` and `GREP` find each element once, under its key, in the keys
     /// that `selects` accepts and no others.
-    func checkGrep(glob: String? = nil, selects: (String) -> Bool = { _ in true }) async throws {
-        let flags = ["-n", "-o"] + (glob.map { ["--glob", $0] } ?? [])
+    func checkGrep(
+        glob: String? = nil, atQuorum: Bool = false, selects: (String) -> Bool = { _ in true }
+    ) async throws {
+        let level = atQuorum ? "quorum" : "one"
+        let flags = ["-n", "-o", "--consistency", level] + (glob.map { ["--glob", $0] } ?? [])
         let lines = try await tool(["grep", ModelValue.pattern] + flags, exitCodes: [0, 1])
         let printed = lines.map { line in
             let fields = line.split(separator: ":")
@@ -92,7 +98,8 @@ extension ModelCluster {
         }
         compare(printed, from: "grep \(flags)", selects: selects)
 
-        let command = ["GREP", ModelValue.pattern] + (glob.map { ["GLOB", $0] } ?? [])
+        let command =
+            ["GREP", ModelValue.pattern, "CONSISTENCY", level] + (glob.map { ["GLOB", $0] } ?? [])
         let reply = try send([command], to: nodes.count - 1)[0]
         guard case .array(let parts) = reply, let hits = parts.first else {
             return fail(nil, "GREP failed: \(reply)")
@@ -103,7 +110,7 @@ extension ModelCluster {
             return Hit(
                 key: fields[0], line: Int(fields[1]), label: String(decoding: label, as: UTF8.self))
         }
-        compare(returned, from: "GREP \(glob ?? "*")", selects: selects)
+        compare(returned, from: "GREP \(glob ?? "*") at \(level)", selects: selects)
     }
 
     private func compare(_ hits: [Hit], from source: String, selects: (String) -> Bool) {
@@ -140,9 +147,9 @@ extension ModelCluster {
         }
     }
 
-    /// Checks that memory use falls to `baseline`, or to zero, on every node.
+    /// Checks that memory use falls to `baseline`, or to that of the system records, on every node.
     func checkMemoryReturns(to baseline: [Int]? = nil, key: String? = nil) async throws {
-        let limits = baseline ?? nodes.map { _ in 0 }
+        let limits = baseline ?? nodes.map { _ in systemRecordBytes }
         if try await poll(until: { try zip(memoryInUse(), limits).allSatisfy(<=) }) { return }
         fail(key, "memory did not return: \(try memoryInUse()) bytes in use, expected \(limits)")
     }

@@ -10,6 +10,8 @@ final class ModelCluster {
     let cluster: ProcessCluster
     /// Every key that has been written, including those that must no longer exist.
     var model: [String: ModelValue] = [:]
+    /// The memory that the records of jobs and idempotency keys may take on a node.
+    var systemRecordBytes = 0
     private let feature: String
     private var connections: [Int: RedisTestClient] = [:]
     private var nextElement = 0
@@ -151,6 +153,10 @@ final class ModelCluster {
     /// Lets keys expire, and waits until they have.
     func expire(_ keys: [String]) async throws {
         for key in keys { try perform([["PEXPIRE", key, "50"]], on: key) }
+        try await awaitExpiry(of: keys)
+    }
+
+    func awaitExpiry(of keys: [String]) async throws {
         for key in keys {
             let isGone = try await poll { try send([["EXISTS", key]]) == [.integer(0)] }
             if !isGone { fail(key, "the key did not expire") }

@@ -54,10 +54,13 @@ struct ModelValue {
         Self.label(number) + (kind.isLarge ? Self.padding : "")
     }
 
+    /// Returns the string that consists of these elements.
+    func lines(_ numbers: [Int]) -> String { numbers.map { text($0) + "\n" }.joined() }
+
     /// Returns the commands that append elements atomically.
     func commands(adding numbers: [Int]) -> [[String]] {
         switch kind.type {
-        case .string: return [["APPEND", key, numbers.map { text($0) + "\n" }.joined()]]
+        case .string: return [["APPEND", key, lines(numbers)]]
         case .hash: return [["HSET", key] + numbers.flatMap { ["f\($0)", text($0)] }]
         case .list: return [["RPUSH", key] + numbers.map(text)]
         case .set: return [["SADD", key] + numbers.map(text)]
