@@ -61,6 +61,28 @@ final class AccessTests {
         return nil
     }
 
+    @Test("import and export reach only a token's keys, and two users can import one file")
+    func importAndExport() async throws {
+        try await start(1)
+        let files = try ImportDirectory()
+        let path = try files.write(#"{"id":"team/a"}\#n{"id":"other/a"}\#n"#.utf8)
+        func token(_ role: String) async -> String {
+            "--token " + (await run("token create --role \(role) --prefix team/").output.trimmed)
+        }
+        for writer in [await token("write"), await token("write")] {
+            let result = await run("import \(path) --key id \(writer)")
+            #expect(result.code == .partial && result.output.hasPrefix("imported 1 documents"))
+            #expect(result.errors.contains(":2: permission-denied"), "\(result.errors)")
+        }
+        #expect(await run("get other/a").output == "theirs")
+        let reader = await token("read")
+        #expect(await run("import \(path) --key id \(reader)").errors.contains("permission-denied"))
+        let own = await run("export --documents --prefix team/ \(reader)")
+        #expect(own.code == .success && own.output == #"{"id":"team/a"}\#n"#)
+        let all = await run("export \(reader)")
+        #expect(all.code == .failure && all.output == "")
+    }
+
     @Test("the Swift client works with a password and a token, also after a node has stopped")
     func swiftClient() async throws {
         try await start(3)

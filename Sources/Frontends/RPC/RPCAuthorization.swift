@@ -82,7 +82,7 @@ struct RPCAuthorization {
             return Failure(
                 .permissionDenied,
                 "user \(caller.name) may not read all of the selected keys, so a complete listing"
-                    + " is impossible; for a backup of its own keys, use --prefix")
+                    + " is impossible; to select its own keys, use --prefix")
         }
         guard !node.trusts(timestamp) else { return nil }
         return Failure(
