@@ -156,7 +156,7 @@ let package = Package(
             "CommandLine",
             [
                 "grepvine", "GrepvineDistCore", "GrepvineGossip", "GrepvineSearch",
-                "GrepvineServer", "GrepvineClient", "GrepvineTransport",
+                "GrepvineServer", "GrepvineClient", "GrepvineTransport", "GrepvineFrontends",
             ]),
     ],
     swiftLanguageModes: [.v6]

@@ -35,6 +35,8 @@ package struct Node: ~Copyable {
     package var pubSub = PubSub()
     /// Coordinates DBSIZE and SCAN.
     package var keyspaceQueries = KeyspaceQueryCoordinator()
+    /// Asks members for their status.
+    var statusQueries = StatusQueries()
     /// Coordinates greps for clients and searches this node's data (rules G1–G4).
     package var greps = GrepCoordinator()
     /// Builds the trigram indexes for grep.
@@ -402,6 +404,7 @@ package struct Node: ~Copyable {
         case .deferredSearch(let search): greps.resumeDeferredSearch(search, &context, replica)
         case .localSearch(let id): greps.onSearchTimer(id, &context)
         case .keyspaceQuery(let id): keyspaceQueries.onTimeout(id, &context, replica)
+        case .statusQuery(let id): statusQueries.onTimeout(id, &context)
         case .keyring(let id): keyring.onTimeout(id, &context)
         case .formation: onFormationTimer()
         case .recovery:
@@ -439,6 +442,7 @@ enum TimerEvent {
     case deferredSearch(UInt64)
     case localSearch(UInt64)
     case keyspaceQuery(UInt64)
+    case statusQuery(UInt64)
     case keyring(UInt64)
     case formation
     case recovery

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineFrontends
 import GrepvineTransport
 import Testing
 
@@ -57,7 +58,7 @@ struct OutputFormatTests {
         #expect(text.contains("route      asks n1\n"))
         #expect(text.contains("n\"1   suspect"))
         #expect(
-            KeyPlacementFormatter.json(explanation).hasPrefix(
+            explanation.json.hasPrefix(
                 #"{"key":{"text":"k"},"slot":\#(Slot(of: key).number),"#))
     }
 

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineFrontends
 import Testing
 
 @testable import grepvine

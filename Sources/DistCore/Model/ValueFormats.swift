@@ -95,3 +95,15 @@ private func splitNumber(_ text: String) -> (amount: Double, unit: Substring)? {
     }
     return (amount, text[digits.endIndex...])
 }
+
+extension ByteSizeFormat {
+    /// Formats a byte count with one decimal and a binary unit: `12.4 MiB`.
+    package static func approximate(_ bytes: Int) -> String {
+        for (unit, scale) in [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)]
+        where bytes >= scale {
+            let tenths = (Double(bytes) / Double(scale) * 10).rounded() / 10
+            return "\(tenths) \(unit)"
+        }
+        return "\(bytes) B"
+    }
+}

@@ -163,3 +163,8 @@ extension Consistency {
         isJoint ? required(of: owners - 1) + 1 : required(of: owners)
     }
 }
+
+extension Topology {
+    /// The number of replicas of each key when the current plan, if any, is complete.
+    package var targetCopies: Int { targetOwners(of: Partition(number: 0)).count }
+}

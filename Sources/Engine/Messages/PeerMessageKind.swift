@@ -95,6 +95,9 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// The topology register: a read, or phase 1 or 2 of Paxos on the next topology.
     case registerRequest = 101
     case registerReply = 102
+    /// Requests one of the reports that make up the status of a member.
+    case statusQuery = 110
+    case statusReply = 111
 }
 
 extension PeerMessageKind {
@@ -162,6 +165,8 @@ extension PeerMessageKind {
         case .rebalanceReport: RebalanceReport.self
         case .registerRequest: RegisterRequest.self
         case .registerReply: RegisterReply.self
+        case .statusQuery: StatusQueryMessage.self
+        case .statusReply: StatusReplyMessage.self
         }
     }
 

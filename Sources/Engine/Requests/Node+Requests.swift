@@ -172,9 +172,7 @@ extension Node {
                 return context.reply(.failure(notReadyFailure), to: id)
             }
             flushes.begin(id, &context, &replica)
-        case .settings:
-            let certificate = context.metrics.tls?.reports(at: context.now) ?? []
-            context.reply(.settings(context.flags.reports(in: topology) + certificate), to: id)
+        case .settings: context.reply(report(.settings), to: id)
         case .health: context.reply(.health(health), to: id)
         case .keyring(let request): keyring.onKeyring(request, id, &context)
         case .repair(let request): context.reply(handleRepairRequest(request), to: id)

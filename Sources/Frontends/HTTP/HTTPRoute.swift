@@ -38,6 +38,7 @@ struct HTTPRoute: Sendable {
     var parameters: [OpenAPIParameter] = []
     /// The schema of the request body for each media type.
     var requestBody: [String: OpenAPISchema] = [:]
+    var isBodyRequired = false
     /// The responses of the handler. Problems that the session can cause are added to them.
     let responses: [OpenAPIResponse]
     let handler: @Sendable (HTTPCall) throws(HTTPProblem) -> any HTTPHandler
@@ -46,6 +47,8 @@ struct HTTPRoute: Sendable {
         monitoring,
         keys,
         grep,
+        cluster,
+        description,
     ].flatMap { $0 }
 
     var changesData: Bool { !isReadOnly && !["GET", "HEAD", "PROPFIND"].contains(method) }

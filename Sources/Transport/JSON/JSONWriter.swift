@@ -117,6 +117,30 @@ package struct JSONWriter {
         }
     }
 
+    /// Writes a decoded value. Its numbers must be finite.
+    package mutating func value(json: JSONValue) {
+        switch json {
+        case .text(let text): value(text)
+        case .number(let number):
+            literal(Int(exactly: number).map(String.init) ?? "\(number)")
+        case .bool(let flag): literal("\(flag)")
+        case .null: literal("null")
+        case .array(let items): array { for item in items { $0.value(json: item) } }
+        case .object(let members):
+            object { writer in
+                for member in members {
+                    writer.writeName(member.name)
+                    writer.value(json: member.value)
+                }
+            }
+        }
+    }
+
+    private mutating func literal(_ text: String) {
+        beginItem()
+        bytes += text.utf8
+    }
+
     package mutating func member(_ name: String, _ string: String?) {
         guard let string else { return null(name) }
         writeName(name)
@@ -217,6 +241,11 @@ package struct JSONWriter {
         var start = 0
         for index in 0..<utf8.count {
             let byte = utf8[index]
+            if byte >= 0x85, let (length, escape) = Self.lineBreak(endingAt: index, of: utf8) {
+                bytes += UnsafeBufferPointer(rebasing: utf8[start..<index + 1 - length])
+                bytes += escape.utf8
+                start = index + 1
+            }
             guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else {
                 continue
             }
@@ -226,6 +255,19 @@ package struct JSONWriter {
         }
         bytes.append(contentsOf: UnsafeBufferPointer(rebasing: utf8[start...]))
         bytes.append(UInt8(ascii: "\""))
+    }
+
+    /// Returns the length and the escape of U+0085, U+2028 or U+2029. JSON allows them in strings,
+    /// but some readers of JSON Lines would end the record there.
+    private static func lineBreak(endingAt index: Int, of utf8: UnsafeBufferPointer<UInt8>)
+        -> (Int, String)?
+    {
+        switch utf8[index] {
+        case 0x85 where utf8[index - 1] == 0xc2: (2, "\\u0085")
+        case 0xa8 where utf8[index - 1] == 0x80 && utf8[index - 2] == 0xe2: (3, "\\u2028")
+        case 0xa9 where utf8[index - 1] == 0x80 && utf8[index - 2] == 0xe2: (3, "\\u2029")
+        default: nil
+        }
     }
 
     private mutating func writeEscape(_ byte: UInt8) {

@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineFrontends
 import GrepvineGossip
 import GrepvineTransport
 
@@ -143,23 +144,5 @@ struct SettingRollout: Sendable {
         json.member("applied", names(where: applied.contains))
         json.member("down", names(where: down.contains))
         json.member("pending", pending)
-    }
-}
-
-extension [SettingReport] {
-    /// The version of the cluster settings that the node applies; nil if the node has no topology
-    /// or runs protocol version 7.
-    var settingsVersion: UInt64? {
-        first { $0.name == SettingReport.versionName }.flatMap { UInt64($0.value) }
-    }
-
-    /// Describes each flag of the node that the cluster's value overrides.
-    var ignoredFlags: [String] {
-        compactMap { applied in
-            first { $0.name == applied.name + SettingReport.ignoredSuffix }.map {
-                SettingReport.warning(
-                    flag: Setting.flag(of: applied.name), $0.value, clusterValue: applied.value)
-            }
-        }
     }
 }

@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineFrontends
 import GrepvineTransport
 
 /// The commands that show cluster membership and key placement.
@@ -31,7 +32,7 @@ extension Command {
         }
         invocation.console.output.write(
             invocation.values.toggle("json")
-                ? KeyPlacementFormatter.json(placement) : KeyPlacementFormatter.text(placement))
+                ? placement.json : KeyPlacementFormatter.text(placement))
         return .success
     }
 }
@@ -63,34 +64,7 @@ enum MemberFormatter {
     }
 
     static func json(_ members: [MemberStatus]) -> String {
-        JSONWriter.text { json in json.objects(of: members) { write($1, to: &$0) } }
-    }
-
-    fileprivate static func write(_ member: MemberStatus, to json: inout JSONWriter) {
-        json.member("name", member.name)
-        json.member("id", "\(member.id)")
-        json.member("state", member.liveness.rawValue)
-        json.member("address", "\(member.address)")
-        json.member("respPort", member.respPort)
-        json.member("httpPort", member.httpPort)
-        json.member("zone", member.zone)
-        json.member("incarnation", member.incarnation)
-        json.member("bootEpoch", member.bootEpoch)
-        json.member("partitions", member.ownedPartitions)
-        json.member("recovering", member.recoveringPartitions)
-        json.member("suspectedBy", member.accusers)
-        json.member("roundTripMicros", micros(member.roundTripTime))
-        json.member("callMicros", micros(member.requestLatency))
-        json.member("avoided", member.isAvoided)
-        json.member("clockOffsetMillis", member.clockOffset?.wholeMilliseconds)
-        json.array("protocols") { json in
-            json.value(Int(member.protocolVersions.lowerBound))
-            json.value(Int(member.protocolVersions.upperBound))
-        }
-    }
-
-    private static func micros(_ time: Duration?) -> Int64? {
-        time.map { $0.wholeNanoseconds / 1000 }
+        JSONWriter.text { json in json.objects(of: members) { $1.write(to: &$0) } }
     }
 
     /// Formats a duration in milliseconds with two decimals: `0.35ms`.
@@ -112,7 +86,7 @@ enum MemberFormatter {
     }
 }
 
-/// Formats the output of `grepvine explain` as text or JSON.
+/// Formats the output of `grepvine explain` as text.
 enum KeyPlacementFormatter {
     static func text(_ placement: KeyPlacement) -> String {
         let rows = [
@@ -122,27 +96,5 @@ enum KeyPlacementFormatter {
         ]
         return TextTable.text(rows, leftAligned: 2) + "owners, preferred first:\n"
             + MemberFormatter.table(placement.owners)
-    }
-
-    static func json(_ placement: KeyPlacement) -> String {
-        JSONWriter.line { json in
-            json.member("key", data: placement.key.bytes)
-            json.member("slot", placement.slot.number)
-            json.member("partition", placement.partition.number)
-            json.member("epoch", placement.epoch)
-            json.member("route", placement.route)
-            json.objects("owners", of: placement.owners) { MemberFormatter.write($1, to: &$0) }
-        }
-    }
-}
-
-extension MemberStatus {
-    /// `ok` if the member's clock offset is within the tolerated skew (rule V3), otherwise the
-    /// signed offset, such as `+3600.0s`.
-    var clockText: String? {
-        guard let clockOffset else { return nil }
-        let tenths = clockOffset.wholeMilliseconds / 100
-        guard tenths.magnitude > 5 else { return "ok" }
-        return (tenths < 0 ? "-" : "+") + "\(tenths.magnitude / 10).\(tenths.magnitude % 10)s"
     }
 }

@@ -1,22 +1,8 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineFrontends
 
-/// The nodes known to gossip, split into cluster members and live non-members. A non-member is
-/// waiting to join, and does not affect the cluster's health.
-struct MemberList: Sendable {
-    let topology: Topology
-    let members: [MemberStatus]
-    let nonMembers: [MemberStatus]
-
-    init(_ topology: Topology, _ statuses: [MemberStatus]) {
-        self.topology = topology
-        let ids = Set(topology.members.map(\.id))
-        members = statuses.filter { ids.contains($0.id) }
-        nonMembers = statuses.filter { status in
-            !ids.contains(status.id) && [.alive, .suspect].contains(status.liveness)
-        }
-    }
-
+extension MemberList {
     /// Asks any seed or, if that fails because the seeds have left the cluster or are down, the
     /// members of an earlier list.
     static func fetch(_ client: Client, after earlier: MemberList? = nil) async throws(Failure)

@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineFrontends
 import GrepvineTransport
 
 extension Command {

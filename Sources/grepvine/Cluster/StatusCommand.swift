@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineFrontends
 
 extension Command {
     static let status = Command(
@@ -46,13 +47,12 @@ extension ClusterHealth {
         return ClusterHealth(memberList, nodes)
     }
 
-    /// Queries one member's health. Members that are dead or have left are skipped, to avoid a
-    /// timeout.
+    /// Queries one member's health.
     private static func query(_ member: MemberStatus, at address: Address?, _ client: Client) async
         -> MemberHealth
     {
         var node = MemberHealth(member: member)
-        guard member.liveness == .alive || member.liveness == .suspect else { return node }
+        guard node.isWorthAsking else { return node }
         do throws(Failure) {
             node.health = try await client.health(of: address)
             node.repair = try await client.repair(of: address)

@@ -1,3 +1,4 @@
+import GrepvineFrontends
 import GrepvineServer
 
 /// The declaration of one setting or flag. Its flag, environment variable, configuration key, type,
@@ -104,7 +105,7 @@ struct Setting: Sendable {
         _ help: String
     ) {
         self.key = key
-        flag = Self.flag(of: key)
+        flag = SettingReport.flag(of: key)
         self.short = short
         shortNegation = nil
         self.kind = kind
@@ -152,18 +153,4 @@ struct Setting: Sendable {
     /// The name used in `config show` and in error messages.
     var name: String { key ?? flag }
 
-    /// Returns the flag, without its dashes, for a key of the configuration file.
-    static func flag(of key: String) -> String {
-        var flag = ""
-        for letter in key {
-            if letter == "." {
-                flag += "-"
-            } else if letter.isUppercase {
-                flag += "-" + letter.lowercased()
-            } else {
-                flag.append(letter)
-            }
-        }
-        return flag
-    }
 }

@@ -114,7 +114,4 @@ extension Topology {
         }
         return warnings
     }
-
-    /// The number of replicas of each key when the current plan, if any, is complete.
-    var targetCopies: Int { targetOwners(of: Partition(number: 0)).count }
 }

@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineFrontends
 import GrepvineTransport
 
 /// The commands that show, preview, start and abort a rebalance.

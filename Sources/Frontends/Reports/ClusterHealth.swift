@@ -1,33 +1,38 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineTransport
 
-/// The result of `grepvine status`: the health of each member and the problems found.
-struct ClusterHealth: Sendable {
+/// The result of `grepvine status` and `/v1/status`: the health of each member and the problems found.
+package struct ClusterHealth: Sendable {
     /// One member's gossip state and the health reports that it returned.
-    struct MemberHealth: Sendable {
-        var member: MemberStatus
+    package struct MemberHealth: Sendable {
+        package var member: MemberStatus
         /// The member's report on its own health; nil if it was not queried or did not reply.
-        var health: NodeHealth?
-        var repair: RepairReport?
-        var settings: [SettingReport] = []
+        package var health: NodeHealth?
+        package var repair: RepairReport?
+        package var settings: [SettingReport] = []
         /// The error message if the query failed.
-        var failure: String?
+        package var failure: String?
+
+        package init(member: MemberStatus) { self.member = member }
+
+        /// Whether to query the member. One that is dead or has left would only cause a timeout.
+        package var isWorthAsking: Bool { [.alive, .suspect].contains(member.liveness) }
     }
 
-    let problems: [String]
-    private let title: String
-    private let nodes: [MemberHealth]
-    private let warnings: [String]
+    package let problems: [String]
+    package let title: String
+    package let nodes: [MemberHealth]
+    package let warnings: [String]
 
     /// Creates a report without members, for a cluster that has not formed yet.
-    init(problems: [String]) {
+    package init(problems: [String]) {
         self.problems = problems
         title = ""
         nodes = []
         warnings = []
     }
 
-    init(_ memberList: MemberList, _ nodes: [MemberHealth]) {
+    package init(_ memberList: MemberList, _ nodes: [MemberHealth]) {
         self.nodes = nodes
         let version = memberList.topology.settings.version
         problems = nodes.compactMap {
@@ -66,21 +71,9 @@ struct ClusterHealth: Sendable {
             + (short == 0 ? [] : ["\(short) partitions have fewer than \(copies) replicas so far"])
     }
 
-    var isHealthy: Bool { problems.isEmpty }
+    package var isHealthy: Bool { problems.isEmpty }
 
-    var text: String {
-        var text = isHealthy ? "healthy\n" : "unhealthy\n"
-        for line in problems + warnings { text += "  \(line)\n" }
-        guard !nodes.isEmpty else { return text }
-        let columns = [
-            "name", "state", "address", "keys", "memory", "limit", "recovering", "hints",
-            "last sync",
-        ]
-        return text + "\n\(title)\n"
-            + TextTable.text([columns] + nodes.map(\.row), leftAligned: 3)
-    }
-
-    var json: String {
+    package var json: String {
         JSONWriter.line { json in
             json.member("healthy", isHealthy)
             json.member("problems", problems)
@@ -155,23 +148,6 @@ extension ClusterHealth.MemberHealth {
         }
     }
 
-    fileprivate var row: [String] {
-        [
-            member.name, member.liveness.rawValue, "\(member.address)",
-            health.map { BenchReport.grouped($0.keys) } ?? "-",
-            health.map { ByteSizeFormat.approximate($0.memory) } ?? "-",
-            health?.memoryLimit.map { ByteSizeFormat.approximate($0) } ?? "-",
-            "\(member.recoveringPartitions)", repair.map { "\($0.hints)" } ?? "-", lastSyncText,
-        ]
-    }
-
-    /// How long ago anti-entropy last found the member in sync with its reachable replicas, for the
-    /// partition where that is longest ago.
-    private var lastSyncText: String {
-        guard let repair, repair.partitions > 0 else { return "-" }
-        return repair.maxTimeSinceInSync.map { "\($0.wholeMilliseconds / 1000)s ago" } ?? "not yet"
-    }
-
     fileprivate func write(to json: inout JSONWriter) {
         json.member("name", member.name)
         json.member("state", member.liveness.rawValue)
@@ -188,5 +164,41 @@ extension ClusterHealth.MemberHealth {
             json.member("hints", repair.hints)
             json.member("lastSyncMilliseconds", repair.maxTimeSinceInSync?.wholeMilliseconds)
         }
+    }
+}
+
+extension [SettingReport] {
+    /// The version of the cluster settings that the node applies; nil if the node has no topology
+    /// or runs protocol version 7.
+    package var settingsVersion: UInt64? {
+        first { $0.name == SettingReport.versionName }.flatMap { UInt64($0.value) }
+    }
+
+    /// Describes each flag of the node that the cluster's value overrides.
+    package var ignoredFlags: [String] {
+        compactMap { applied in
+            first { $0.name == applied.name + SettingReport.ignoredSuffix }.map {
+                SettingReport.warning(
+                    flag: SettingReport.flag(of: applied.name), $0.value,
+                    clusterValue: applied.value)
+            }
+        }
+    }
+}
+
+extension SettingReport {
+    /// Returns the flag, without its dashes, for a key of the configuration file.
+    package static func flag(of key: String) -> String {
+        var flag = ""
+        for letter in key {
+            if letter == "." {
+                flag += "-"
+            } else if letter.isUppercase {
+                flag += "-" + letter.lowercased()
+            } else {
+                flag.append(letter)
+            }
+        }
+        return flag
     }
 }
