@@ -74,6 +74,8 @@ public struct NodeConfiguration: Sendable {
     public var timeouts = NodeTimeouts()
     /// Settings for hinted handoff.
     public var hints = NodeHintSettings()
+    /// Limits for ingest over HTTP.
+    public var ingest = NodeIngestSettings()
     /// Settings for anti-entropy.
     public var repair = NodeRepairSettings()
     /// Settings for changes of the cluster's members.

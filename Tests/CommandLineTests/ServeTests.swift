@@ -28,6 +28,8 @@ struct ServeTests {
             "--hints-memory", "3m", "--hints-memory-per-node", "2m", "--hints-age", "7h",
             "--repair-purge", "1m", "--auto-join", "off", "--auto-remove-after", "10m",
             "--rebalance-bandwidth", "5m", "--rebalance-concurrency", "3",
+            "--ingest-max-body", "3m", "--ingest-max-idempotent", "2m", "--ingest-rate", "7",
+            "--ingest-key-window", "5m",
             "--max-connections", "9", "--client-timeout", "3s", "--log-format", "json",
             "--scripting", "off",
             "--log-level",
@@ -91,6 +93,8 @@ struct ServeTests {
         #expect(node.limits.maxMemory == 2 << 30)
         #expect(node.limits.eviction == .s3fifo)
         #expect(node.limits.maxValueSize == 1024)
+        #expect((node.ingest.maxBodySize, node.ingest.maxIdempotentSize) == (3 << 20, 2 << 20))
+        #expect((node.ingest.rate, node.ingest.idempotencyWindow) == (7, .seconds(300)))
         #expect(node.allowsChaos)
         #expect(node.gossip == .wan)
         #expect(node.settings.allSatisfy { $0.origin.hasPrefix("flag --") })

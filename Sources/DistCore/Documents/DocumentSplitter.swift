@@ -88,6 +88,11 @@ package struct DocumentSplitter: Sendable {
         current = next
     }
 
+    /// The size in bytes of the documents that have not been taken.
+    package var heldBytes: Int {
+        ready.reduce(current.documents.bytes.count) { $0 + $1.documents.size }
+    }
+
     package var hasBatch: Bool { !ready.isEmpty }
 
     /// Removes and returns the oldest closed batch.

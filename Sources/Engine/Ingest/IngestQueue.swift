@@ -50,6 +50,8 @@ struct IngestQueue {
     var pendingWrites = 0
     /// The time at which this node last generated a key stem, in 1/65,536 of a millisecond.
     var lastStemTime: UInt64 = 0
+    /// The HTTP requests that `--ingest-rate` still allows; nil before the first.
+    var budget: RequestBudget?
     private var lastID: UInt64 = 0
 
     /// The oldest batch that has documents to start.

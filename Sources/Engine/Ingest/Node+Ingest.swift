@@ -1,14 +1,28 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// Coordinates batches of documents (design decision 0080): admission, scheduling and replies.
 extension Node {
     /// Returns a stem for generated keys that no node has used before. Stems sort by time.
-    package mutating func nextKeyStem() -> [UInt8] {
+    ///
+    /// - Parameter tag: Eight bytes that take the place of the node's identity.
+    package mutating func nextKeyStem(tag: [UInt8]? = nil) -> [UInt8] {
+        func bytes(of word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.bigEndian) { Array($0) } }
         let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
         ingest.lastStemTime = max(ingest.lastStemTime + 1, now)
-        let words = [ingest.lastStemTime, NodeContext.origin(context.id, context.bootEpoch)]
-        let parts = words.map { withUnsafeBytes(of: $0.bigEndian) { Array($0) }.hexadecimal }
-        return Array("\(parts[0])-\(parts[1])-".utf8)
+        let tag = tag ?? bytes(of: NodeContext.origin(context.id, context.bootEpoch))
+        return Array("\(bytes(of: ingest.lastStemTime).hexadecimal)-\(tag.hexadecimal)-".utf8)
+    }
+
+    /// Counts an HTTP request towards `--ingest-rate`. Returns a failure if it exceeds the rate.
+    package mutating func admitIngestRequest() -> Failure? {
+        let rate = context.configuration.ingest.rate
+        guard rate > 0 else { return nil }
+        let budget = ingest.budget ?? RequestBudget(rate: rate, now: context.now.instant)
+        ingest.budget = budget
+        guard !budget.take(now: context.now.instant) else { return nil }
+        context.metrics.ingest.limitedRequests += 1
+        let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
+        return Failure(.rateLimited, cause: cause, outcome: .notApplied)
     }
 
     mutating func begin(_ batch: IngestBatch, _ id: RequestID, deadline: Duration?) {

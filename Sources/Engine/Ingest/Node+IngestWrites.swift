@@ -69,7 +69,7 @@ extension Node {
         }.get()
     }
 
-    /// Checks a write against the limits and the caller's permissions, and starts it.
+    /// Checks a write against the caller's permissions and the prefix rules, and starts it.
     private mutating func start(_ write: DocumentWrite, line: Int, of run: RunningIngest)
         throws(IngestError)
     {
@@ -80,7 +80,22 @@ extension Node {
             let reason = "no permission to write the key \(Key(Array(write.key)))"
             throw IngestError(line: line, code: IngestError.permissionDenied, reason: reason)
         }
-        try submit(write, line: line, of: run)
+        guard !context.prefixRules.isEmpty else { return try submit(write, line: line, of: run) }
+        var write = write
+        if write.expiry == nil, let ttl = context.prefixRules.ttl(for: write.key) {
+            write.expiry = context.now.wall + ttl
+        }
+        let normalized: [UInt8]?
+        do {
+            normalized = try context.prefixRules.schema(for: write.key)?.apply(to: write.value)
+        } catch {
+            throw IngestError(line: line, code: error.code, reason: error.reason)
+        }
+        guard let normalized else { return try submit(write, line: line, of: run) }
+        try normalized.withUnsafeBytes { value in
+            write.value = value
+            return Result { () throws(IngestError) in try submit(write, line: line, of: run) }
+        }.get()
     }
 
     private mutating func submit(_ write: DocumentWrite, line: Int, of run: RunningIngest)

@@ -117,7 +117,8 @@ final class HTTPExchange {
     /// Ends the request with a problem, which is the response unless another has begun.
     func fail(_ problem: HTTPProblem, _ node: inout Node, _ output: inout IOBuffer) {
         guard !isFinished else { return }
-        let problem = route?.changesData == true ? problem.forWrite : problem
+        var problem = route?.changesData == true ? problem.forWrite : problem
+        if problem.status == 400, let route { problem.status = route.badRequestStatus }
         abandon(problem, &node)
         guard call.status == nil else { return }
         updateKeepAlive()

@@ -4,10 +4,12 @@ import GrepvineTransport
 /// An HTTP error response in the problem details format (RFC 9457). `code` is stable and
 /// machine-readable; `detail` is for humans.
 struct HTTPProblem: Error, Equatable {
-    let status: Int
+    var status: Int
     let code: String
     let detail: String
     var headers: [HTTPHeader] = []
+    /// The counts and errors of an ingest request whose documents were all rejected.
+    var ingestResult: IngestResult?
 
     static let contentType = "application/problem+json"
 
@@ -97,6 +99,7 @@ struct HTTPProblem: Error, Equatable {
             json.member("status", status)
             json.member("code", code)
             json.member("detail", detail)
+            ingestResult?.write(to: &json)
             json.member("request_id", requestID)
         }
         return bytes

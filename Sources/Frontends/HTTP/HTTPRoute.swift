@@ -31,6 +31,8 @@ struct HTTPRoute: Sendable {
     let summary: String
     let permission: Permission
     var body = BodyMode.none
+    /// The status for a malformed request. Log shippers repeat a request after 400, but not 422.
+    var badRequestStatus = 400
     /// True for a route that changes nothing although its method, such as POST, allows it.
     var isReadOnly = false
     /// Whether the session refuses query parameters that are unknown or repeated.
@@ -49,6 +51,7 @@ struct HTTPRoute: Sendable {
         grep,
         cluster,
         description,
+        ingest,
     ].flatMap { $0 }
 
     var changesData: Bool { !isReadOnly && !["GET", "HEAD", "PROPFIND"].contains(method) }

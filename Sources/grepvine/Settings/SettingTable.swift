@@ -159,6 +159,20 @@ extension Setting {
             for: nodes + ["load"],
             "Maximum size of one value, up to 16m."),
         Setting(
+            key: "ingest.maxBody", .bytes(1...(1 << 46)), to: \.node.ingest.maxBodySize, .limits,
+            for: nodes, "Maximum size of the body of POST /v1/ingest, after decompression."),
+        Setting(
+            key: "ingest.maxIdempotent", .bytes(1...(128 << 20)),
+            to: \.node.ingest.maxIdempotentSize, .limits, for: nodes,
+            "Maximum size of an ingest body with an Idempotency-Key, up to 128m."),
+        Setting(
+            key: "ingest.keyWindow", .duration(.seconds(1)...(.seconds(30 * 86_400))),
+            to: \.node.ingest.idempotencyWindow, .limits, for: nodes,
+            "Time for which an Idempotency-Key is remembered."),
+        Setting(
+            key: "ingest.rate", .integer(0...1_000_000), to: \.node.ingest.rate, .limits,
+            for: nodes, "Maximum ingest requests per second on this node; 0 is no limit."),
+        Setting(
             key: "max.connections", .integer(1...1_000_000), to: \.maxConnections, .limits,
             for: nodes,
             "Maximum number of client connections, over all ports."),

@@ -1,0 +1,62 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+extension IngestBatch {
+    /// Creates a batch without documents from the query of `POST /v1/ingest`.
+    init(parametersOf call: HTTPCall) throws(HTTPProblem) {
+        let (prefix, field) = (call.parameter("prefix") ?? [], call.parameter("key"))
+        let limit = HTTPIngestHandler.maxParameterLength
+        guard max(prefix.count, field?.count ?? 0) <= 4 * limit,
+            [prefix, field ?? []].allSatisfy({ $0.count { $0 & 0xc0 != 0x80 } <= limit })
+        else { throw .badRequest("prefix and key may have at most \(limit) characters") }
+        guard field != [] else { throw .badRequest("key must name a member of the documents") }
+        self.init(prefix: prefix, keys: field.map(Keys.field) ?? .generated(stem: []))
+        if let text = call.text("ttl") {
+            guard let ttl = DurationFormat.parse(text), ttl >= .milliseconds(1) else {
+                throw .badRequest("ttl must be a duration from 1ms to 36500d, such as 90s or 7d")
+            }
+            expiration = .after(ttl)
+        }
+        if let text = call.text("consistency") {
+            guard let level = Consistency(text) else {
+                throw .badRequest("consistency must be one, quorum or all")
+            }
+            consistency = level
+        }
+    }
+}
+
+extension IngestResult {
+    /// Writes the members that a reply and a problem have in common.
+    func write(to json: inout JSONWriter) {
+        json.member("stored", stored)
+        json.member("rejected", rejected)
+        json.objects("errors", of: errors) { json, error in
+            json.member("line", error.line)
+            json.member("code", error.code)
+            json.member("reason", error.reason)
+        }
+    }
+}
+
+extension HTTPProblem {
+    /// Returns the problem for a failure that may not recur. Its status is 503 whatever the code,
+    /// because that is the one status after which all log shippers keep their data.
+    static func retryLater(_ failure: Failure) -> HTTPProblem {
+        HTTPProblem(
+            503, failure.code.rawValue,
+            "\(failure.cause); some documents may be stored, repeat the request",
+            headers: [HTTPHeader("retry-after", "1")])
+    }
+
+    /// Returns the problem for a request of which no document could be stored.
+    static func allRejected(_ result: IngestResult) -> HTTPProblem {
+        let isDenied = result.errors.contains { $0.code == IngestError.permissionDenied }
+        let first = result.errors.first.map { " (line \($0.line): \($0.reason))" } ?? ""
+        var problem = HTTPProblem(
+            isDenied ? 403 : 422, isDenied ? IngestError.permissionDenied : "documents-rejected",
+            "every document was rejected\(first); nothing was written")
+        problem.ingestResult = result
+        return problem
+    }
+}
