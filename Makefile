@@ -34,7 +34,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
 	upgrade-test bench bench-memory corpus \
-	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk \
+	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity clean
 
 help: ## list the targets
@@ -96,6 +96,7 @@ security-test: release ## check TLS, users and tokens with redis-cli, redis-py, 
 		.build/security-venv/bin/python Scripts/security-test.py
 
 http-test: release ## check the HTTP API with real programs; ONLY=NAME selects one
+	@Scripts/install-packages.sh syslog-ng-core syslog-ng-mod-http
 	@Scripts/install-packages.sh python3-venv ccache gcc
 	python3 -m venv .build/http-venv
 	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5 sccache==0.16.0
@@ -129,6 +130,10 @@ bench-replicated: release ## compare three nodes with replicated Valkey (3 min)
 bench-security: release ## measure the cost of authorisation and TLS, and compare with Valkey (4 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/security.sh
+
+bench-ingest: release ## compare POST /v1/ingest with pipelined SETs on three nodes (2 min)
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		bench/ingest.py $(BENCH_FLAGS)
 
 bench-cores: release ## measure scaling with one node per core in one process (2 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \

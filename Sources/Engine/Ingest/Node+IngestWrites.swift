@@ -86,7 +86,7 @@ extension Node {
             write.expiry = context.now.wall + ttl
         }
         let normalized: [UInt8]?
-        do {
+        do throws(SchemaViolation) {
             normalized = try context.prefixRules.schema(for: write.key)?.apply(to: write.value)
         } catch {
             throw IngestError(line: line, code: error.code, reason: error.reason)

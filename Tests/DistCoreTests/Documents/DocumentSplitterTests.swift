@@ -1,0 +1,107 @@
+import Testing
+
+@testable import GrepvineDistCore
+
+@Suite("Splitting and scanning of documents")
+struct DocumentSplitterTests {
+    /// Returns `line:text` for each document, then `line!code` for each error.
+    private func split(_ text: String, step: Int, flushes: Bool) -> [String] {
+        var splitter = DocumentSplitter(maxDocumentSize: 24)
+        let input = Array(text.utf8)
+        for start in stride(from: 0, to: input.count, by: step) {
+            splitter.append(Array(input[start...].prefix(step)))
+            if flushes { splitter.flush() }
+        }
+        splitter.finish()
+        var (found, errors): ([String], [String]) = ([], [])
+        while let batch = splitter.nextBatch() {
+            for entry in batch.documents.entries {
+                let bytes = batch.documents.bytes[entry.range]
+                #expect(input[Int(entry.ordinal)...].starts(with: bytes))
+                found.append("\(entry.line):\(String(decoding: bytes, as: UTF8.self))")
+            }
+            errors += batch.rejections.errors.map { "\($0.line)!\($0.code)" }
+        }
+        #expect(splitter.heldBytes == 0)
+        return found + errors
+    }
+
+    private static let full = String(repeating: "x", count: 24)
+    private static let inputs: [(String, [String])] = [
+        ("", []), (" \r\n\n", []), ("{}", ["1:{}"]), ("[ ]\n", []),
+        ("\n {} \r\n\r\n[1]\nlast line", ["2:{}", "4:[1]", "5:last line"]),
+        (
+            "\(full)\r\n\(full)y\n{}\n\(full)\(full)",
+            ["1:\(full)", "3:{}", "2!too-large", "4!too-large"]
+        ),
+        ("\n[{\"a\":[1,2]} ,\n \"],\\\"\\\\\", 3]", [#"1:{"a":[1,2]}"#, #"2:"],\"\\""#, "3:3"]),
+        ("[1,,2,]", ["1:1", "3:2", "2!invalid-json", "4!invalid-json"]),
+        ("[{},{", ["1:{}", "2:{", "2!invalid-json"]),
+        ("[1]\n[2]\n{}", ["1:1", "2:2", "3:{}"]),
+        ("[\"\(full)\",{}]", ["2:{}", "1!too-large"]),
+    ]
+
+    @Test("the documents do not depend on how the input arrives", arguments: inputs)
+    func splits(_ text: String, _ expected: [String]) {
+        for step in [1, 2, 7, 1000] {
+            for flushes in [false, true] {
+                #expect(split(text, step: step, flushes: flushes) == expected, "\(step)")
+            }
+        }
+    }
+
+    @Test("a batch is bounded, and ends where a second splitter can continue")
+    func batches() throws {
+        var splitter = DocumentSplitter(maxDocumentSize: 100, offset: 10, line: 5)
+        splitter.append(Array(String(repeating: "{}\n", count: 5000).utf8))
+        let next = splitter.nextBatch()
+        let first = try #require(next)
+        #expect(first.documents.count == DocumentSplitter.batchCount)
+        #expect((first.endOffset, first.nextLine) == (10 + 3 * 4096, 5 + 4096))
+        #expect(!splitter.hasBatch)
+    }
+
+    @Test("an endless line takes no more memory than the largest document")
+    func endlessLine() {
+        var splitter = DocumentSplitter(maxDocumentSize: 100)
+        for _ in 0..<50 { splitter.append(Array(repeating: 0x61, count: 64)) }
+        #expect(splitter.heldBytes <= 101)
+    }
+
+    private static let documents: [(String, String)] = [
+        (#"{"id":"a"}"#, "p/a"), (#"{"x":{"id":1},"id":-12}"#, "p/-12"),
+        (#"{"id":123456789012345678901234567890}"#, "p/123456789012345678901234567890"),
+        (#"{"\u0069d":"é\n\u00e9 and more text"}"#, "p/é\né and more text"),
+        (#"{"id":"a","id":"b","i":1,"idx":2}"#, "p/b"),
+        (#"{"x":{"id":1}}"#, "missing-key"), (#"{"id":1.5}"#, "invalid-key"),
+        (#"{"id":""}"#, "invalid-key"), (#"{"id":["a"]}"#, "invalid-key"), ("[1]", "not-an-object"),
+        (#"{"id":"a"} x"#, "invalid-json"), (#"{"id":"a long unterminated"#, "invalid-json"),
+        ("{\"id\":\"a long text\twith a tab\"}", "invalid-json"), ("tr", "invalid-json"),
+        (String(repeating: "[", count: 5000), "invalid-json"),
+    ]
+
+    @Test("a document gives its key or an error, whatever follows it", arguments: documents)
+    func scans(_ text: String, _ expected: String) {
+        var batch = IngestBatch(prefix: Array("p/".utf8), keys: .field(Array("id".utf8)))
+        batch.documents.append(Array(text.utf8), line: 1, ordinal: 0)
+        batch.documents.append(Array(#"ue"}         "#.utf8), line: 2, ordinal: 1)
+        var scanner = DocumentScanner(batch)
+        do {
+            try scanner.scan(batch.documents.entries[0])
+            #expect(String(decoding: scanner.key, as: UTF8.self) == expected)
+        } catch {
+            #expect(error.code == expected)
+        }
+    }
+
+    @Test("a result keeps the errors of the lowest lines, and shortens their reasons")
+    func boundedErrors() {
+        var result = IngestResult()
+        for line in (1...30).reversed() {
+            let reason = String(repeating: "r", count: 999)
+            result.reject(IngestError(line: line, code: "c", reason: reason))
+        }
+        #expect(result.rejected == 30 && result.errors.map(\.line) == Array(1...10))
+        #expect(result.errors[0].reason.count == IngestError.maxReasonLength + 1)
+    }
+}
