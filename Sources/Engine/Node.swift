@@ -39,6 +39,8 @@ package struct Node: ~Copyable {
     var statusQueries = StatusQueries()
     /// Coordinates greps for clients and searches this node's data (rules G1–G4).
     package var greps = GrepCoordinator()
+    /// Serves requests about jobs, and works on their parts.
+    var jobs = JobCoordinator()
     /// Builds the trigram indexes for grep.
     var indexer = SegmentIndexer()
     /// Stores and replays writes that other owners missed (rules H1, H2).
@@ -294,6 +296,7 @@ package struct Node: ~Copyable {
             reads.handleRepairOutcome(repair, partition, with: outcome, &context, &replica)
         case .writeFinished(let purpose, _, let outcome):
             atomicCommands.handleWrite(purpose, outcome, &context, &replica)
+        case .rewritten(let rewrite): announce(rewrite)
         case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):
             pubSub.publish(payload, to: channel, nil, &context)
@@ -309,6 +312,7 @@ package struct Node: ~Copyable {
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
         next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
+        next = min(next, nextJobStep)
         next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
         next = min(next, min(recovery.moves.resumeAt, nextRebalanceStep))
         return min(
@@ -343,6 +347,7 @@ package struct Node: ~Copyable {
             recovery.advanceMoves(&context, &replica)
         }
         if nextRebalanceStep <= context.now.instant { stepRebalance() }
+        if nextJobStep <= context.now.instant { stepJobs() }
         if antiEntropy.nextDue <= context.now.instant {
             antiEntropy.runDueComparisons(&context, replica)
         }
@@ -358,6 +363,7 @@ package struct Node: ~Copyable {
             memoryMonitor.check(&context, replica)
             tickRebalancing()
             access.tick(&context)
+            tickJobs()
             handoff.tick(&context)
             dispatchEvents()
             replica.checkIsolation(context)

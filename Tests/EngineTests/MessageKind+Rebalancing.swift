@@ -61,6 +61,12 @@ extension MessageKind {
             ]
         ) { RegisterRequest(decoding: $0)?.encoded() },
         MessageKind(
+            name: "jobNotice",
+            samples: [[], [.init(version: promise.promised, original: .zero)]].map {
+                JobNotice(rewrites: $0).encoded()
+            }
+        ) { JobNotice(decoding: $0)?.encoded() },
+        MessageKind(
             name: "registerReply",
             samples: [RegisterReply(nil).encoded(), RegisterReply(promise).encoded()]
         ) { RegisterReply(decoding: $0)?.encoded() },

@@ -33,10 +33,10 @@ package final class Permissions: Sendable {
         return reason
     }
 
-    /// Returns the keys that a command which names none may reveal; nil for all keys.
-    package func scope(for rule: CommandRule) -> KeyScope? {
+    /// Returns the keys that a command which names none may reveal or change; nil for all keys.
+    package func scope(for rule: CommandRule, access: KeyAccess = .read) -> KeyScope? {
         guard !isUnrestricted else { return nil }
-        let scope = Self.scope(of: selectors, rule, .read)
+        let scope = Self.scope(of: selectors, rule, access)
         return scope.covers(.all) ? nil : scope
     }
 

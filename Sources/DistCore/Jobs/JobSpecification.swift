@@ -33,6 +33,36 @@ package enum JobSpecification: Hashable, Sendable {
         return stride(from: 0, to: max(1, size), by: step).map { $0..<min(size, $0 + step) }
     }
 
+    /// Returns why no job can be created with these arguments; nil if one can.
+    package func problem(id: String, restarts: Bool) -> String? {
+        guard Job.isValidID(id) else {
+            return "the ID of a job has 1 to \(Job.maxNameLength) letters, digits, - and _"
+        }
+        switch self {
+        case .importFile(let job):
+            let length = job.name.utf8.count + job.fingerprint.utf8.count
+            return length > Self.maxTextLength ? "the name of the file is too long" : nil
+        case .grep(let job):
+            if restarts { return "only an import can be restarted" }
+            if case .expire(let ttl) = job.action, !GrepJob.lifetimes.contains(ttl) {
+                return "the time to live must be between 1 ms and 100 years"
+            }
+            let (query, filter) = (job.query, job.query.filter)
+            let texts = [query.pattern, filter.jsonPath ?? ""] + filter.globs
+            let length = texts.reduce(query.keyPrefix.count) { $0 + $1.utf8.count }
+            if length > Self.maxTextLength {
+                return "the pattern and filters of a job have \(length) bytes, the limit is"
+                    + " \(Self.maxTextLength)"
+            }
+            let limits = [query.limit, query.maxBytes, query.maxReplyBytes].compactMap(\.self)
+            let isWhole = limits.isEmpty && query.cursor == nil && query.partitions == nil
+            return isWhole && query.atLeast.isEmpty && !query.options.searchesAllOwners
+                ? nil : "the query of a job cannot have limits, a cursor or required versions"
+        }
+    }
+
+    private static let maxTextLength = 16 << 10
+
     /// Returns whether a request with this specification repeats the one that created a job.
     package func describesSameWork(as stored: JobSpecification) -> Bool {
         switch (self, stored) {
@@ -65,6 +95,7 @@ package struct GrepJob: Hashable, Sendable {
 
     /// Each part scans the nodes' segments once, so there are few of them.
     package static let partCount = 16
+    package static let lifetimes = Duration.milliseconds(1)...(.seconds(36_500 * 86_400))
 
     package init(
         _ query: GrepQuery, _ action: Action, cutoff: HybridTimestamp? = nil,
@@ -73,6 +104,21 @@ package struct GrepJob: Hashable, Sendable {
         (self.query, self.action) = (query, action)
         (self.cutoff, self.expectedCount) = (cutoff, expectedCount)
     }
+
+    /// The query that finds the keys and versions of the documents. An age is measured from the
+    /// cutoff, so that it selects the same documents whenever it runs.
+    package var searchQuery: GrepQuery {
+        var search = query
+        search.consistency = .quorum
+        if search.output != .keysWithoutMatch { search.output = .keys }
+        if let age = search.filter.newerThan, let cutoff {
+            (search.filter.newerThan, search.filter.notBefore) = (nil, cutoff.wall + (.zero - age))
+        }
+        return search
+    }
+
+    /// Returns whether the version is old enough for the job to change it.
+    package func covers(_ version: Version) -> Bool { cutoff.map { version.clock <= $0 } ?? true }
 }
 
 /// The import of one file.
@@ -100,6 +146,8 @@ package struct JobOwner: Hashable, Sendable {
     /// The generation of the account, which tells it from a later one of the same name; nil for the
     /// certificate of the administrator or of a node.
     package var generation: UInt64?
+    /// The topology epoch at the creation. A node with an older one may not know the account.
+    package var epoch: UInt64 = 0
     /// The keys that the job searches; nil for all keys.
     package var searchScope: KeyScope?
     /// The keys that the job may change; nil for all keys.

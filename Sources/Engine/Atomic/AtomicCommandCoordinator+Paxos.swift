@@ -227,6 +227,9 @@ extension AtomicCommandCoordinator {
             releasePromise(ballot, on: key, &context, &replica)
             return requeueRound(key)
         }
+        if !hasChanged, value != nil {
+            context.events.append(.rewritten(.init(version: ballot, original: version)))
+        }
         queues[key]?.round?.admission = WriteAdmission(of: round.batch, from: before, to: value)
         write(value, replacing: before, on: key, under: ballot, &context)
     }

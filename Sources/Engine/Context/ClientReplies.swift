@@ -10,6 +10,8 @@ package struct ClientReplies: ~Copyable {
     var order = PerKeySequencer()
     var ingest = IngestReplies()
     package var budget = ReplyBudget()
+    /// The responses to the requests that this node has issued for jobs.
+    var forJobs: [(number: UInt64, response: Response)] = []
     /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
     /// runtime has taken the effects.
     private var valueBytes = 0
@@ -25,8 +27,11 @@ package struct ClientReplies: ~Copyable {
         id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
         let size = response.footprint
-        valueBytes += size ?? 0
         budget.release(id, replySize: size)
+        guard id.session != RequestID.jobSession else {
+            return forJobs.append((id.number, response))
+        }
+        valueBytes += size ?? 0
         effects.append(.reply(response, id))
     }
 

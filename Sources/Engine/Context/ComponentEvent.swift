@@ -49,6 +49,8 @@ enum ComponentEvent {
     indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
+    /// A key is about to get a new version without a change of its value.
+    indirect case rewritten(RewriteTable.Rewrite)
     /// A key on which clients of this node are blocked was written.
     case awaitedKeyWritten(KeyHash)
     /// A transaction or script published a Pub/Sub message.

@@ -98,6 +98,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Requests one of the reports that make up the status of a member.
     case statusQuery = 110
     case statusReply = 111
+    /// Announces an unfinished job, and the keys that were rewritten unchanged while it runs.
+    case jobNotice = 110
 }
 
 extension PeerMessageKind {
@@ -167,6 +169,7 @@ extension PeerMessageKind {
         case .registerReply: RegisterReply.self
         case .statusQuery: StatusQueryMessage.self
         case .statusReply: StatusReplyMessage.self
+        case .jobNotice: JobNotice.self
         }
     }
 

@@ -24,6 +24,7 @@ package enum PrometheusRenderer {
         gossipEncryption(node, &report)
         greps(node, &report)
         search(node, &report)
+        jobs(node.jobs, &report)
         chaos(node.metrics.chaos, &report)
         return report.text
     }

@@ -7,7 +7,7 @@ extension Node {
     mutating func handleRequest(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .grepNext, .grepCancel: break
-        default: context.metrics.requests += 1
+        default: if id.session != RequestID.jobSession { context.metrics.requests += 1 }
         }
         let end =
             context.now.instant

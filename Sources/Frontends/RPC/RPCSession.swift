@@ -335,6 +335,7 @@ package struct RPCSession {
         if let failure = authorization.authorize(&request, clock: header.clock, node: &node) {
             return deliver(.failure(failure), header.requestID, node: node, output: &output)
         }
+        if case .job(let job) = request { return node.submit(job, by: authorization.caller, id) }
         if case .access(let change) = request {
             return node.submit(
                 change, by: authorization.caller, id, knownCommands: RedisCommandNames.contains)

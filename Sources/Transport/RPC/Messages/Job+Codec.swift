@@ -42,11 +42,12 @@ extension JobIndex {
 
 extension MsgpackWriter {
     mutating func write(_ job: Job) {
-        writeArray(count: 11)
+        writeArray(count: 12)
         write(job.id)
         write(job.specification)
         write(job.owner.name)
         write(optional: job.owner.generation)
+        write(job.owner.epoch)
         write(jobScope: job.owner.searchScope)
         write(jobScope: job.owner.writeScope)
         write(job.createdAt)
@@ -124,9 +125,10 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     mutating func readJob() throws(MsgpackError) -> Job {
-        try enterArray(11)
+        try enterArray(12)
         let (id, specification) = (try readString(), try readJobSpecification())
         var owner = JobOwner(name: try readString(), generation: try readOptionalUInt())
+        owner.epoch = try readUInt()
         (owner.searchScope, owner.writeScope) = (try readJobScope(), try readJobScope())
         let (createdAt, updatedAt) = (try readTime(), try readTime())
         guard let state = Job.State(rawValue: try readString()) else {
