@@ -99,7 +99,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case statusQuery = 110
     case statusReply = 111
     /// Announces an unfinished job, and the keys that were rewritten unchanged while it runs.
-    case jobNotice = 110
+    case jobNotice = 112
 }
 
 extension PeerMessageKind {

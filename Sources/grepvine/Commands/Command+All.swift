@@ -4,6 +4,7 @@ extension Command {
         .serve, .dev, .load, .import, .export,
         .grep, .keys, .get, .set, .del, .ttl, .expire, .lock, .status,
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
+        .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait,
         .explain, .inspect, .backupCreate, .backupVerify, .backupList, .restore, .repair,
         .awaitSync, .configShow, .configList, .configSet, .ruleSet, .ruleList, .ruleShow,
         .ruleDelete, .certsCreate, .certsClient, .certsRenew,

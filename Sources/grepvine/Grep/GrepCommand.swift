@@ -12,6 +12,9 @@ extension Command {
             "Patterns use RE2 syntax and match in linear time; backreferences and"
                 + " look-around are not supported. As in ripgrep, the search of a document"
                 + " stops at its first NUL byte; use -a to search binary data as text.",
+            "With --delete or --expire, counts the matching documents at QUORUM, asks, and starts a"
+                + " job that changes them. Documents written after the count began are left alone."
+                + " Interrupting the command does not stop the job; see `grepvine jobs`.",
             "With --files, searches local files like `rg -uu --sort path`: in path order,"
                 + " including hidden and ignored files.",
         ],
@@ -19,6 +22,9 @@ extension Command {
     ) { invocation in
         let request = try GrepCommandOptions(
             invocation.values, arguments: invocation.arguments, console: invocation.console)
+        if let change = try GrepChange(invocation, request.query) {
+            return try await invocation.cluster.use(change.run)
+        }
         if let files = request.files {
             var search = try FileGrep(request, invocation.console)
             return try search.run(files)

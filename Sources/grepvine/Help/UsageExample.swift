@@ -35,7 +35,7 @@ extension Command {
         "grep": [
             "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
             "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
-            "server",
+            "delete", "server",
         ],
         "import": [
             "prefix", "key", "ttl", "consistency", "restart", "json", "server", "tls-dir",
@@ -69,7 +69,17 @@ extension Command {
                 "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
                 "list the keys of matching JSON documents that satisfy both conditions"),
             UsageExample(
+                "grep -F user-4711 --prefix logs/ --delete",
+                "count the matching documents, ask, and delete them"),
+            UsageExample(
                 "grep -n 'func main' --files src/", "search local files instead of the cluster"),
+        ],
+        "jobs": [
+            UsageExample("jobs", "list the running and the recently finished jobs"),
+            UsageExample("jobs --json", "print one JSON object for each job"),
+        ],
+        "jobs wait": [
+            UsageExample("jobs wait 5f3a9c01d2e4 --timeout 10m", "wait for at most ten minutes")
         ],
         "keys": [
             UsageExample("keys --prefix users/", "list the keys that begin with users/"),

@@ -7,7 +7,7 @@ extension Setting {
     static let all: [Setting] =
         serve + chaos + repair + rebalance + gossip + tls + connection + credentials + access
         + topology + grep + load + importAndExport + bench + general + prefixRules + certificates
-        + clientEndpoint
+        + clientEndpoint + jobs
 
     static func accepted(by command: String) -> [Setting] {
         all.filter { $0.commands.contains(command) }
@@ -196,7 +196,7 @@ extension Setting {
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
             "import", "export",
-        ] + accessCommands + ruleCommands + chaosCommands + topologyCommands
+        ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
 
@@ -212,7 +212,7 @@ extension Setting {
             key: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("5s"), .connection,
             for: clientCommands.filter {
-                !(["grep", "await-sync"] + keyListingCommands + rebalanceCommands).contains($0)
+                !(["grep", "await-sync", "jobs wait"] + keyListingCommands + rebalanceCommands).contains($0)
             }
                 + ["config show"],
             "Timeout for each request."),

@@ -1,0 +1,119 @@
+import Glibc
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Runs `grep --delete` or `grep --expire`: counts the documents, asks, and starts a job.
+struct GrepChange {
+    private let invocation: Invocation
+    private let query: GrepQuery
+    private let action: GrepJob.Action
+
+    /// The flags, besides those for the output, that make no sense for a change of all matches.
+    private static let refusedFlags = [
+        "files", "max-count", "limit", "max-bytes", "max-reply-bytes", "cursor", "at-least",
+    ]
+
+    private var values: ResolvedSettings { invocation.values }
+    private var console: Console { invocation.console }
+
+    /// Returns nil if the command is an ordinary search.
+    init?(_ invocation: Invocation, _ query: GrepQuery) throws(CommandError) {
+        let (values, ttl) = (invocation.values, invocation.values.optionalDuration("expire"))
+        guard values.toggle("delete") || ttl != nil else {
+            guard let flag = ["dry-run", "yes", "no-wait"].first(where: values.toggle) else {
+                return nil
+            }
+            throw CommandError("--\(flag) requires --delete or --expire")
+        }
+        let name = ttl == nil ? "--delete" : "--expire"
+        var refused = Self.refusedFlags + (ttl == nil ? [] : ["delete"])
+        refused += values.settings.filter { $0.section == .output }.map(\.flag)
+        if values.toggle("dry-run") { refused.append("no-wait") }
+        for flag in refused where flag != "json" && flag != "color" {
+            guard case .flag = values[flag]?.origin else { continue }
+            let other = flag == "no-wait" ? "--dry-run" : name
+            throw CommandError("--\(flag) cannot be used with \(other)")
+        }
+        guard values["consistency"] == nil || query.consistency == .quorum else {
+            throw CommandError("\(name) always searches at QUORUM")
+        }
+        let canAsk = invocation.console.errors.isTerminal && isatty(STDIN_FILENO) == 1
+        guard canAsk || values.toggle("yes") || values.toggle("dry-run") else {
+            throw CommandError(
+                "\(name) asks for confirmation, which needs a terminal; use --yes to confirm, or"
+                    + " --dry-run to count the documents; nothing was changed")
+        }
+        (self.invocation, self.query) = (invocation, query)
+        action = ttl.map(GrepJob.Action.expire) ?? .delete
+    }
+
+    func run(_ client: Client) async throws -> ExitCode {
+        var work = GrepJob(query, action)
+        // The cutoff precedes the count, so the job changes no document that was not counted.
+        if !values.toggle("dry-run") { work.cutoff = try await client.jobs(.cutoff).cutoff }
+        let count = try await count(work, client)
+        work.expectedCount = count
+        guard count > 0, !values.toggle("dry-run") else {
+            console.output.write(
+                values.toggle("json")
+                    ? JSONWriter.line { $0.member("matched", count) }
+                    : "\(Self.matches(count)); nothing was changed\n")
+            return count > 0 ? .success : .negative
+        }
+        try confirm(count)
+        // With an ID of its own, the client can repeat the request after a lost reply.
+        let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
+        let report: JobReport
+        do {
+            report = try await client.jobs(.create(.grep(work), id: id))
+        } catch {
+            guard error.code == .timedOut || error.code == .disconnected || !error.isDefinite else {
+                throw error
+            }
+            throw CommandError(
+                "\(error.code.rawValue): \(error.cause); the job may have started, see"
+                    + " `grepvine jobs show \(id)`")
+        }
+        guard !values.toggle("no-wait") else {
+            invocation.print(report) { $0.id + "\n" }
+            return .success
+        }
+        console.printMessage("job \(id) started")
+        return try await JobWatcher(id: id, invocation: invocation).wait(client, from: report)
+    }
+
+    private func count(_ work: GrepJob, _ client: Client) async throws -> Int {
+        var count = 0
+        for try await event in client.grep(work.searchQuery) {
+            switch event {
+            case .hit(let hit): if work.covers(hit.version) { count += 1 }
+            case .summary(var summary):
+                summary.cursor = nil
+                let outcome = GrepOutcome(summary, hasMatches: true, query: nil)
+                guard let problem = outcome.messages.first else { break }
+                throw CommandError("\(problem); nothing was changed", .partial)
+            }
+        }
+        return count
+    }
+
+    private func confirm(_ count: Int) throws(CommandError) {
+        guard !values.toggle("yes") else { return console.printMessage(Self.matches(count)) }
+        let object = count == 1 ? "it" : "them"
+        let question =
+            switch action {
+            case .delete: "Delete \(object)?"
+            case .expire(let ttl): "Let \(object) expire in \(DurationFormat.text(ttl))?"
+            }
+        console.errors.write("\(Self.matches(count)). \(question) [y/N] ")
+        _ = console.errors.flush()
+        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
+            throw CommandError("not confirmed; nothing was changed")
+        }
+    }
+
+    private static func matches(_ count: Int) -> String {
+        count == 1 ? "1 document matches" : "\(BenchReport.grouped(count)) documents match"
+    }
+}
