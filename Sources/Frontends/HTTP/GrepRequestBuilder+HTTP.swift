@@ -17,7 +17,7 @@ extension GrepRequestBuilder {
         }
     }
 
-    private static func members(
+    static func members(
         _ request: HTTPRequest, _ body: [UInt8]
     ) throws(HTTPProblem) -> [JSONValue.Member] {
         guard (request.query ?? "").isEmpty else {
@@ -44,7 +44,7 @@ extension GrepRequestBuilder {
     private static let pattern = "pattern"
     private static let missingPattern = GrepOptionError("pattern is required")
 
-    private init(_ members: [JSONValue.Member]) throws(GrepOptionError) {
+    init(_ members: [JSONValue.Member]) throws(GrepOptionError) {
         guard let pattern = members.first(where: { $0.name == Self.pattern }) else {
             throw Self.missingPattern
         }

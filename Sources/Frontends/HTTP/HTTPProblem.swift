@@ -76,6 +76,7 @@ struct HTTPProblem: Error, Equatable {
         case .badRequest, .badPattern, .badCursor: 400
         case .unauthorized, .unauthenticated: 401
         case .permissionDenied: 403
+        case .unknownJob: 404
         case .rateLimited: 429
         case .conflict: 409
         case .tooLarge: 413

@@ -25,13 +25,18 @@ extension HTTPRoute {
     ]
 
     private static var grepBody: OpenAPISchema {
+        .object(["pattern": .string], optional: grepOptionSchemas).closed
+    }
+
+    /// The schema of each grep option as a member of a JSON object.
+    static var grepOptionSchemas: [String: OpenAPISchema] {
         var options: [String: OpenAPISchema] = [:]
         for option in GrepOption.table {
             options[option.name] =
                 option.isRepeatable
                 ? .anyOf(option.schema, .array(of: option.schema)) : option.schema
         }
-        return .object(["pattern": .string], optional: options).closed
+        return options
     }
 
     private static let grepResponses = [

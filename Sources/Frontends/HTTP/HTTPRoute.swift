@@ -23,8 +23,8 @@ struct HTTPRoute: Sendable {
 
     /// The method. A route for GET also serves HEAD.
     let method: String
-    /// The path, with at most one placeholder such as `{key}`. A placeholder at the end matches
-    /// slashes too.
+    /// The path, with at most one placeholder such as `{key}`. A placeholder other than `{id}`
+    /// matches slashes too.
     let path: String
     /// The unique name of the route in metrics, logs and OpenAPI, such as `getKey`.
     let name: String
@@ -49,6 +49,7 @@ struct HTTPRoute: Sendable {
         monitoring,
         keys,
         grep,
+        jobs,
         cluster,
         description,
         ingest,
@@ -121,6 +122,8 @@ struct HTTPRoute: Sendable {
         guard target.count > prefix.count + suffix.count, target.starts(with: prefix),
             target.suffix(suffix.count).elementsEqual(suffix)
         else { return nil }
-        return target.dropFirst(prefix.count).dropLast(suffix.count)
+        let argument = target.dropFirst(prefix.count).dropLast(suffix.count)
+        let isOneSegment = pattern[open...close].elementsEqual("{id}".utf8)
+        return isOneSegment && argument.contains(UInt8(ascii: "/")) ? nil : argument
     }
 }
