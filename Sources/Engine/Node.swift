@@ -426,30 +426,3 @@ extension MonotonicAndWallTime {
     /// discarded only after this margin.
     var safeExpiryCutoff: WallTime { wall + .seconds(-1) }
 }
-
-/// Identifies the work to resume when a timer fires. Timers are never cancelled, so that work may
-/// already have finished.
-enum TimerEvent {
-    case write(UInt64)
-    case read(UInt64)
-    /// Resends a write to the replicas that rejected it because of a Paxos promise, which may have
-    /// ended by now.
-    case writeRetry(UInt64)
-    /// Retries the atomic commands on a key after they were preempted.
-    case atomicCommandRetry(Key)
-    /// Restarts a transaction.
-    case transactionRetry(UInt64)
-    case forwardedCommand(UInt64)
-    case flush(UInt64)
-    case pubSub(UInt64)
-    case pull(UInt64)
-    case fetch(AntiEntropyExchangeID)
-    case grepStream(UInt64)
-    case deferredSearch(UInt64)
-    case localSearch(UInt64)
-    case keyspaceQuery(UInt64)
-    case statusQuery(UInt64)
-    case keyring(UInt64)
-    case formation
-    case recovery
-}
