@@ -204,8 +204,9 @@ extension ClusterTests {
 
         /// Returns whether the peer has closed the connection, without blocking.
         private static func isClosed(_ socket: TCPSocket) -> Bool {
-            var byte: UInt8 = 0
-            let count = recv(socket.descriptor, &byte, 1, Int32(MSG_DONTWAIT))
+            var reply = [UInt8](repeating: 0, count: 4096)
+            var count = 1
+            while count > 0 { count = recv(socket.descriptor, &reply, 4096, Int32(MSG_DONTWAIT)) }
             return count == 0 || (count < 0 && errno != EAGAIN)
         }
 

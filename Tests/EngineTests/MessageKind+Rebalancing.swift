@@ -70,5 +70,8 @@ extension MessageKind {
             name: "registerReply",
             samples: [RegisterReply(nil).encoded(), RegisterReply(promise).encoded()]
         ) { RegisterReply(decoding: $0)?.encoded() },
+        MessageKind(name: "statusQuery", samples: [[0], [1], [2]]) {
+            StatusQueryMessage(decoding: $0)?.encoded()
+        },
     ]
 }

@@ -34,6 +34,9 @@ struct OpenAPIDocument: HTTPHandler {
         let schemes = ["bearer", "basic"]
         let security =
             schemes.map { object([$0: .array([])]) } + (allowsAnonymous ? [object([:])] : [])
+        let definitions = schemes.map {
+            JSONValue.Member($0, object(["type": .text("http"), "scheme": .text($0)]))
+        }
         let document = object([
             "openapi": .text("3.1.0"),
             "info": object(["title": .text("Grepvine"), "version": .text(ServerVersion.version)]),
@@ -41,8 +44,7 @@ struct OpenAPIDocument: HTTPHandler {
             "paths": .sortedObject(paths.mapValues(JSONValue.sortedObject)),
             "components": object([
                 "schemas": object(["Problem": problem.json]),
-                "securitySchemes": .object(
-                    schemes.map { .init($0, object(["type": .text("http"), "scheme": .text($0)])) }),
+                "securitySchemes": .object(definitions),
             ]),
         ])
         var bytes: [UInt8] = []

@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// The result of `grepvine status` and `/v1/status`: the health of each member and the problems found.
+/// The result of `grepvine status` and `/v1/status`: the members' health and the problems found.
 package struct ClusterHealth: Sendable {
     /// One member's gossip state and the health reports that it returned.
     package struct MemberHealth: Sendable {

@@ -1,0 +1,75 @@
+import Glibc
+import Testing
+
+extension ClusterTests {
+    @Suite("HTTP connections and reports")
+    struct HTTPServer {
+        private static let body = Array(#"{"pattern":"needle"}"#.utf8)
+        private static let head = Array(
+            ("POST /v1/grep HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\n"
+                + "Content-Length: \(body.count)\r\n\r\n").utf8)
+
+        /// Returns a connection on which the node waits for the body of a grep.
+        private static func started(_ cluster: ProcessCluster) throws -> TCPSocket {
+            let socket = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
+            try socket.write(head)
+            try #require(try socket.read() == Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
+            return socket
+        }
+
+        private static func rest(of socket: TCPSocket) throws -> String {
+            String(decoding: try socket.readToEnd(), as: UTF8.self)
+        }
+
+        @Test("a stalled body gets 408, and an idle connection is closed")
+        func timeouts() async throws {
+            try await ProcessCluster.run(1, arguments: ["--client-timeout", "1s"]) { cluster in
+                let idle = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
+                try idle.write(Array("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
+                let stalled = try Self.started(cluster)
+                try stalled.write(Array(Self.body.prefix(3)))
+                #expect(try Self.rest(of: stalled).hasPrefix("HTTP/1.1 408 "))
+                #expect(try Self.rest(of: idle).hasSuffix("\r\n\r\nok\n"))
+            }
+        }
+
+        @Test("a complete request gets its response after a half-close and during a shutdown")
+        func lastResponses() async throws {
+            try await ProcessCluster.run(1) { cluster in
+                for missing in [0, 1] {
+                    let socket = try Self.started(cluster)
+                    try socket.write(Self.body.dropLast(missing))
+                    shutdown(socket.descriptor, Int32(SHUT_WR))
+                    #expect(try Self.rest(of: socket).contains("summary") == (missing == 0))
+                }
+                let socket = try Self.started(cluster)
+                let process = try cluster.process(0)
+                process.signal(SIGTERM)
+                try await eventually("the node stops accepting connections") {
+                    let probe = try? TCPSocket(
+                        port: cluster.plans[0].httpPort, timeout: .milliseconds(100))
+                    try? probe?.write(Array("GET /livez HTTP/1.0\r\n\r\n".utf8))
+                    return (try? probe?.read()) == nil
+                }
+                try socket.write(Self.body)
+                let response = try Self.rest(of: socket)
+                #expect(response.contains("connection: close") && response.contains("summary"))
+            }
+        }
+
+        @Test("the status has a report of every member, and names one that does not answer")
+        func status() async throws {
+            try await ProcessCluster.run { cluster in
+                try await eventually("the cluster is healthy") {
+                    try cluster.http(0, "/v1/status").body.hasPrefix(#"{"healthy":true"#)
+                }
+                let healthy = try cluster.http(1, "/v1/status").body
+                #expect(healthy.ranges(of: #""keys":0"#).count == 3)
+                cluster.pause(2)
+                let (status, body) = try cluster.http(0, "/v1/status")
+                #expect(status == 200 && body.hasPrefix(#"{"healthy":false"#))
+                #expect(body.contains("n3 ") && body.ranges(of: #""keys":0"#).count == 2)
+            }
+        }
+    }
+}
