@@ -37,16 +37,11 @@ package struct DocumentSchema: Sendable {
         text = String(decoding: compact, as: UTF8.self)
     }
 
-    /// Normalises and checks a document.
+    /// Normalises and checks the document that occupies `bytes`, or `range` of them.
     ///
     /// - Returns: The document to store; nil if it is valid and unchanged. Defaults can make it
     ///   larger than the original.
     /// - Throws: The first violation in the document.
-    package func apply(to json: UnsafeRawBufferPointer) throws(SchemaViolation) -> [UInt8]? {
-        try apply(to: unsafe [UInt8](json))
-    }
-
-    /// Normalises and checks a document that occupies an array, or `range` of it, without a copy.
     package func apply(to bytes: [UInt8], in range: Range<Int>? = nil) throws(SchemaViolation)
         -> [UInt8]?
     {

@@ -9,6 +9,8 @@ extension Node {
         var value: UnsafeRawBufferPointer
         var contentType = ContentType.json
         var expiry: WallTime?
+        /// The position of `value` in the batch; nil for the value of an exported record.
+        var range: Range<Int>?
     }
 
     /// Starts documents until the batch or the slice ends, or the node has no capacity.
@@ -32,7 +34,8 @@ extension Node {
                         try scanner.scan(entry)
                         try scanner.key.withUnsafeBytes { key in
                             Result { () throws(IngestError) in
-                                let write = DocumentWrite(key: key, value: document, expiry: expiry)
+                                let write = DocumentWrite(
+                                    key: key, value: document, expiry: expiry, range: entry.range)
                                 try start(write, line: entry.line, of: run)
                             }
                         }.get()
@@ -85,17 +88,30 @@ extension Node {
         if write.expiry == nil, let ttl = context.prefixRules.ttl(for: write.key) {
             write.expiry = context.now.wall + ttl
         }
-        let normalized: [UInt8]?
-        do throws(SchemaViolation) {
-            normalized = try context.prefixRules.schema(for: write.key)?.apply(to: write.value)
-        } catch {
-            throw IngestError(line: line, code: error.code, reason: error.reason)
+        guard let normalized = try applySchema(to: write, line: line, of: run) else {
+            return try submit(write, line: line, of: run)
         }
-        guard let normalized else { return try submit(write, line: line, of: run) }
         try normalized.withUnsafeBytes { value in
             write.value = value
             return Result { () throws(IngestError) in try submit(write, line: line, of: run) }
         }.get()
+    }
+
+    /// Returns the normalised value; nil if the key has no schema, or the value is valid as it is.
+    private func applySchema(to write: DocumentWrite, line: Int, of run: RunningIngest)
+        throws(IngestError) -> [UInt8]?
+    {
+        guard let schema = context.prefixRules.schema(for: write.key) else { return nil }
+        guard !write.contentType.isCollection else {
+            let reason = "the key's prefix has a schema, and a collection is not a JSON document"
+            throw IngestError(line: line, code: IngestError.invalidJSON, reason: reason)
+        }
+        do {
+            let bytes = write.range == nil ? Array(write.value) : run.batch.documents.bytes
+            return try schema.apply(to: bytes, in: write.range)
+        } catch {
+            throw IngestError(line: line, code: error.code, reason: error.reason)
+        }
     }
 
     private mutating func submit(_ write: DocumentWrite, line: Int, of run: RunningIngest)

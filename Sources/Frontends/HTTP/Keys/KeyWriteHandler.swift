@@ -7,6 +7,7 @@ import GrepvineTransport
 struct KeyWriteHandler: HTTPHandler {
     private var request: KeyRequest
     private let isDelete: Bool
+    private var requestedExpiration: Expiration?
     private var expiration = Expiration.never
 
     private var isConditional: Bool { !request.precondition.isEmpty }
@@ -32,12 +33,10 @@ struct KeyWriteHandler: HTTPHandler {
         }
         call.bodyLimit = node.context.limits.maxValueSize
         let header = try Self.expiration(call.request.header(KeyRequest.ttlHeader))
-        let rule = node.context.prefixRules.ttl(for: request.key).map(Expiration.after)
-        expiration =
-            try Self.expiration(call.text("ttl")) ?? header ?? (isEdit ? .keep : rule ?? .never)
+        requestedExpiration = try Self.expiration(call.text("ttl")) ?? header
     }
 
-    func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
         let (key, level) = (request.key, request.level)
@@ -46,6 +45,9 @@ struct KeyWriteHandler: HTTPHandler {
                 isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), &node)
             return
         }
+        // The node may have joined the cluster, and received its rules, since the request began.
+        let rule = node.context.prefixRules.ttl(for: key).map(Expiration.after)
+        expiration = requestedExpiration ?? (isEdit ? .keep : rule ?? .never)
         let (value, type) = try document(in: call, &node)
         if let failure = node.context.sizeFailure(ofValue: value.count) {
             throw HTTPProblem(failure)
