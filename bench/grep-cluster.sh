@@ -49,6 +49,8 @@ echo "documents: $(metric $((base + 6)) keys) keys," \
 patterns=(--grep pthread_atfork --grep 'no such text at all' --grep 'func.*Reader')
 printf '\n== grep on an idle cluster\n'
 "$grepvine" bench --server "$seeds" --seconds 5 "${patterns[@]}"
+printf '\n== grep at QUORUM on an idle cluster\n'
+"$grepvine" bench --server "$seeds" --seconds 5 --consistency quorum "${patterns[@]}"
 
 printf '\n== grep during 2,000 QUORUM writes/s of 1 KiB values\n'
 start writer "$grepvine" bench --resp "$resp" --test set --size 1024 --keys 100000 --rate 2000 \

@@ -128,6 +128,10 @@ public struct NodeConfiguration: Sendable {
         /// An owner runs a search although it lacks a version that the client has seen (violates
         /// G4).
         case staleSearches
+        /// A grep at QUORUM returns every hit of any replica that it searches (violates G5).
+        case unconfirmedHits
+        /// A grep at QUORUM searches one replica of each partition (violates G5).
+        case singleReplicaGreps
         /// An owner accepts writes older than the ballot that it has promised (violates C2).
         case forgottenPromises
         /// An atomic command whose proposer failed is run again, even if it was already applied

@@ -294,6 +294,16 @@ struct DocumentScanner {
     /// Adds the index lookup statistics of a segment to `work`.
     mutating func addWork(_ regions: CandidateRegions) { work += regions.work }
 
+    /// Returns the record at a location, or nil if the snapshot has no intact one there.
+    mutating func record(at location: RecordLocation) -> RecordView? {
+        for segment in task.snapshot {
+            guard let offset = location.offset(in: segment) else { continue }
+            let record = segment.record(at: offset)
+            return verifyIntegrity(record, of: segment) ? record : nil
+        }
+        return nil
+    }
+
     /// Returns whether one document may match, without adding it to `found`.
     mutating func mayMatch(_ record: RecordView) -> Bool {
         work.scannedBytes += UInt64(record.size)

@@ -47,10 +47,13 @@ package struct SearchScheduler {
         let partitions: PartitionSet
         let after: Key?
         let position: GrepPosition?
+        /// The ID of a confirmation, which shares nothing.
+        let confirmation: UInt64?
 
         init(_ task: SearchTask) {
             (query, partitions) = (task.query, task.partitions)
             (after, position) = (task.after, task.position)
+            confirmation = task.newerVersions == nil ? nil : task.id
         }
     }
 
@@ -97,7 +100,7 @@ package struct SearchScheduler {
     /// snapshot; returns false otherwise. A scan that has not started adopts the snapshot of the
     /// task that joined last.
     private mutating func join(_ scanID: UInt64, _ task: SearchTask) -> Bool {
-        guard let scan = scans[scanID], scan.search == nil || task.hasSameSnapshot(as: scan.task)
+        guard let scan = scans[scanID], scan.search == nil || task.mayJoin(scan.task)
         else {
             return false
         }

@@ -13,13 +13,16 @@ package struct SearchTask: Sendable {
     package var position: GrepPosition?
     /// The time against which expiry is checked. Expired values do not match.
     package let time: WallTime
-    package let snapshot: [SegmentSnapshot]
+    package internal(set) var snapshot: [SegmentSnapshot]
     /// The time after which the search is abandoned.
     package let timeout: Duration
     /// The maximum number of bytes to scan (rule G3), or nil for no limit.
     package var maxBytes: Int?
     /// Whether the snapshot may contain collections. If not, the search does not look for them.
     package var hasCollections = true
+    /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
+    /// retraction.
+    package var newerVersions: [NewerVersion]?
 
     package init(
         id: UInt64, query: GrepQuery, partitions: PartitionSet, after: Key? = nil,
@@ -41,8 +44,14 @@ package struct SearchTask: Sendable {
     /// The maximum number of documents in one batch.
     package var maxBatchDocuments = 256
 
+    /// Returns whether this task may use the results of a scan that has begun for `other`. At
+    /// QUORUM, those must not include values that have expired since (rule G5).
+    func mayJoin(_ other: SearchTask) -> Bool {
+        (query.consistency == .one || time <= other.time) && hasSameSnapshot(as: other)
+    }
+
     /// Returns whether both tasks read the same records.
-    func hasSameSnapshot(as other: SearchTask) -> Bool {
+    private func hasSameSnapshot(as other: SearchTask) -> Bool {
         snapshot.count == other.snapshot.count
             && zip(snapshot, other.snapshot).allSatisfy { $0.hasSameRecords(as: $1) }
     }

@@ -61,6 +61,9 @@ package struct SnapshotSearch {
     ) -> SearchResultBatch {
         // There is nothing to search if this node rejected every requested partition.
         if task.partitions.isEmpty { return finalReport(.complete) }
+        if let versions = task.newerVersions {
+            return nextBatch(of: versions, shouldStop: shouldStop, shouldYield: shouldYield)
+        }
         if !isPrepared, !prepare(shouldStop: shouldStop), isInterrupted {
             return finalReport(.timedOut)
         }
@@ -88,7 +91,7 @@ package struct SnapshotSearch {
     private mutating func nextBatchOfFound(
         shouldStop: () -> Bool, shouldYield: () -> Bool
     ) -> SearchResultBatch {
-        var batch = Batch(maxHits: task.maxBatchDocuments)
+        var batch = Batch(maxHits: maxBatchDocuments)
         while nextDocument < scanner.found.count, !limitReached, !batch.isFull {
             if shouldStop() { return finalReport(.timedOut, batch.hits) }
             let candidate = scanner.found[nextDocument]
@@ -101,6 +104,32 @@ package struct SnapshotSearch {
         if nextDocument >= scanner.found.count || limitReached {
             return finalReport(finalState, batch.hits)
         }
+        return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
+    }
+
+    /// Returns the next results of a confirmation.
+    private mutating func nextBatch(
+        of versions: [NewerVersion], shouldStop: () -> Bool, shouldYield: () -> Bool
+    ) -> SearchResultBatch {
+        var batch = Batch(maxHits: maxBatchDocuments)
+        while nextDocument < versions.count, !batch.isFull {
+            if shouldStop() { return finalReport(.timedOut, batch.hits) }
+            let newer = versions[nextDocument]
+            nextDocument += 1
+            var hit: DocumentHit?
+            if let location = newer.location {
+                guard let record = scanner.record(at: location) else {
+                    return .rejection(task.id, .unavailable)
+                }
+                if task.isInScope(record, scanner.selector), scanner.mayMatch(record) {
+                    hit = search(record)
+                }
+                if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
+            }
+            add(hit ?? newer.retraction, to: &batch)
+            if shouldYield() { break }
+        }
+        guard nextDocument < versions.count else { return finalReport(.complete, batch.hits) }
         return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 
@@ -119,6 +148,8 @@ package struct SnapshotSearch {
     func forked(for task: SearchTask) -> SnapshotSearch {
         var copy = self
         copy.task = task
+        // The candidate regions refer to the scan's snapshot, which may be newer than the task's.
+        copy.task.snapshot = self.task.snapshot
         return copy
     }
 
@@ -139,10 +170,20 @@ package struct SnapshotSearch {
     }
 
     /// Whether this node alone has found more results than the query's cluster-wide limit, so that
-    /// further hits are not needed.
+    /// further hits are not needed. At QUORUM any of them may be withdrawn, so only the coordinator
+    /// can tell.
     private var limitReached: Bool {
-        guard let limit = task.query.limit else { return false }
+        guard let limit = task.query.limit, task.query.consistency == .one else { return false }
         return (task.query.output == .lines ? matchingLines : documents) > limit
+    }
+
+    /// The maximum number of documents in the next batch. A search that does not stop at the
+    /// query's limit begins with a batch of that size, and doubles it.
+    private var maxBatchDocuments: Int {
+        guard task.query.consistency == .quorum, let limit = task.query.limit,
+            limit < task.maxBatchDocuments
+        else { return task.maxBatchDocuments }
+        return min(task.maxBatchDocuments, max(limit + 1, documents))
     }
 
     private func finalReport(_ state: SearchState, _ hits: [DocumentHit] = []) -> SearchResultBatch
@@ -221,7 +262,7 @@ extension SnapshotSearch {
         -> SearchResultBatch?
     {
         guard var iterator else { return nil }
-        var batch = Batch(maxHits: task.maxBatchDocuments)
+        var batch = Batch(maxHits: maxBatchDocuments)
         var steps = 0
         while iterator.visitedBytes <= maxIteratedBytes, !batch.isFull {
             steps += 1

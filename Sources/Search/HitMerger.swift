@@ -20,7 +20,9 @@ package struct HitMerger: Sendable {
 
     private var sources: [Source]
     /// The last key emitted. A duplicate that another source delivers later is dropped.
-    private var lastKey: Key?
+    package private(set) var lastKey: Key?
+    /// The sources that had the last hit emitted, with the same version.
+    package private(set) var lastSources: [Int] = []
 
     /// Adds another stream of hits to merge, for a node that takes over part of the search from
     /// another node.
@@ -99,7 +101,11 @@ package struct HitMerger: Sendable {
         for index in sources.indices where !sources[index].isEmpty && self.key(of: index) == key {
             let head = sources[index].hits[sources[index].next]
             sources[index].next += 1
-            if best.map({ $0.version < head.version }) ?? true { best = head }
+            if best.map({ $0.version < head.version }) ?? true {
+                best = head
+                lastSources.removeAll(keepingCapacity: true)
+            }
+            if best?.version == head.version { lastSources.append(index) }
         }
         return best
     }

@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    @Suite("Grep with minimum versions (--at-least)")
+    @Suite("Grep with a stale owner: minimum versions and QUORUM")
     struct GrepMinVersions {
         private static let keys = (10..<70).map { "doc:\($0)" }
 
@@ -92,6 +92,41 @@ extension ClusterTests {
                 let plain = try await Self.grep(cluster, 1)
                 let old = plain.lines.count { $0.hasSuffix("old needle") }
                 try #require(plain.code == 0 && (1..<Self.keys.count).contains(old))
+            }
+        }
+
+        @Test("a grep at QUORUM returns no superseded version, on every front end (G5)")
+        func quorum() async throws {
+            let quiet = ["--gossip-suspicion-multiplier", "40", "--gossip-probe-interval", "10s"]
+            try await ProcessCluster.run(arguments: Self.withoutRepair + quiet) { cluster in
+                try await withClient(cluster.proxy(0)) { client in
+                    _ = try await Self.write("old", client.session(), .all)
+                    for peer in ["n1", "n2"] {
+                        try await Self.chaos(cluster, 2, ["partition", "--peer", peer])
+                    }
+                    _ = try await Self.write("new", client.session(), .quorum)
+                    for key in Self.keys.dropFirst(10) { try await client.delete(Key(key)) }
+                }
+                try await Self.chaos(cluster, 2, ["heal", "--peer", "n2"])
+                let flags = ["--consistency", "quorum", "--server", "\(cluster.plans[1].address)"]
+                let old = try await Grep.tool(["grep", "old needle"] + flags)
+                try #require(old.code == 1, "\(old.output)")
+                let listed = try await Grep.tool(["keys", "--count"] + flags)
+                try #require(listed.code == 0 && listed.output == "10\n", "\(listed.output)")
+                let reply = try cluster.redis(1).call(
+                    ["GREP", "needle", "FILES", "CONSISTENCY", "QUORUM"])
+                let found = reply.elements?.first?.elements?.compactMap(\.text)
+                try #require(found == Array(Self.keys.prefix(10)), "\(reply)")
+                let body = try cluster.http(1, "/v1/grep?pattern=needle&consistency=quorum").body
+                try #require(body.contains("\"documents\":10,") && !body.contains("old"), "\(body)")
+                try await withClient(cluster.proxy(1)) { client in
+                    var query = GrepQuery("old needle")
+                    query.consistency = .quorum
+                    try #require(try await Self.found(client.grep(query)) == [])
+                }
+                // n3 was stale throughout.
+                let plain = try await Self.grep(cluster, 1)
+                try #require(plain.lines.contains { $0.hasSuffix("old needle") })
             }
         }
 

@@ -142,7 +142,7 @@ struct OutputFormatTests {
                 == GrepOutcome(
                     .partial,
                     [
-                        "incomplete: 4 partitions not fully searched: no live replica is in"
+                        "incomplete: 4 partitions not fully searched: too few live replicas are in"
                             + " sync; timed out (--timeout): 3-5, 7; continue with --cursor"
                             + " AbC-_"
                     ]))

@@ -262,6 +262,14 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         return message
     }()
 
+    private static let confirming = {
+        var message = allowingStale
+        message.query.consistency = .quorum
+        message.query.partitions = partitions
+        message.unconfirmed = [.init(record.key, version), .init("k", .zero)]
+        return message
+    }()
+
     private static let grep = [
         MessageKind(
             name: "grepOpen",
@@ -274,7 +282,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     position: GrepPosition(key: record.key, line: 9, matchingLines: .max),
                     query: GrepQuery("x|y")),
                 GrepOpenMessage(partitions: partitions, after: nil, query: minimumVersionQuery),
-                allowingStale,
+                allowingStale, confirming,
             ].map { $0.encoded() }
         ) { GrepOpenMessage(decoding: $0)?.encoded() },
         MessageKind(

@@ -145,6 +145,7 @@ struct RESPGrepTests {
             ("GREP a CURSOR", "cursor requires a value"),
             ("GREP a JSONPATH x", "a JSON path begins with $"),
             ("GREP a JSONPATH $.a=='x JSONPATH $.b'", "expected =="),
+            ("GREP a CONSISTENCY all", "consistency is 'all', it must be one or quorum"),
             ("GREP a ATLEAST k", "atleast requires a key and a version"),
             ("GREP a ATLEAST k 7", "atleast must be a key and a version as returned by Grepvine"),
         ])

@@ -28,6 +28,15 @@ struct SearchSchedulerTests {
             maxBytes: maxBytes)
     }
 
+    @Test("a search at QUORUM does not join a scan that began at an earlier time (G5)")
+    func quorumSearchJoins() {
+        var query = GrepQuery("needle")
+        #expect(task(2, query, time: 2).mayJoin(task(1, query)))
+        query.consistency = .quorum
+        #expect(task(2, query).mayJoin(task(1, query)))
+        #expect(!task(2, query, time: 2).mayJoin(task(1, query)))
+    }
+
     /// The hits and final report of each search, by search ID.
     private struct Outcome {
         var hits: [UInt64: [DocumentHit]] = [:]

@@ -29,7 +29,7 @@ struct FrontendSeedTests {
         where isSuitable: (SimulationPlan) -> Bool
     ) -> Bool {
         var options = SimulationOptions()
-        options.plantedBug = bug
+        (options.plantedBug, options.revision) = (bug, 4)
         return seeds(5, where: isSuitable).contains { seed in
             Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
         }

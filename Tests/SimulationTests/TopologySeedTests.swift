@@ -64,7 +64,7 @@ struct TopologySeedTests {
         ] as [(NodeConfiguration.PlantedBug, UInt64)])
     func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         var options = SimulationOptions()
-        options.plantedBug = bug
+        (options.plantedBug, options.revision) = (bug, 4)
         // Any change of the protocol alters the runs, so other seeds follow the one that is known.
         let seeds = [known] + Self.seeds(300) { _, _ in true }
         #expect(seeds.contains { !Simulation.run(seed: $0, options: options).violations.isEmpty })

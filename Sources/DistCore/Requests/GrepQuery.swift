@@ -205,7 +205,7 @@ public struct GrepFilter: Hashable, Sendable {
 public struct GrepSummary: Hashable, Sendable {
     /// A reason that a grep's results are incomplete.
     public enum IncompleteReason: UInt8, CaseIterable, Hashable, Sendable {
-        /// A partition had no reachable replica that was in sync.
+        /// A partition had no reachable replica that was in sync, or no quorum of them.
         case unreachable = 0
         /// The query timed out.
         case deadline = 1

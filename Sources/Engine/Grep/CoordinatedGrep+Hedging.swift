@@ -63,7 +63,7 @@ extension CoordinatedGrep {
         else { return ([], false) }
         promoteHedges(of: slow)
         let lost = sources[loser]
-        end(loser)
+        abandon(loser)
         return ([lost], true)
     }
 

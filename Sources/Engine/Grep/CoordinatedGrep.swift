@@ -3,7 +3,7 @@ import GrepvineScan
 import GrepvineSearch
 
 /// The coordinator's state for one cluster-wide grep: the assignment of partitions to replicas, the
-/// merge of their hits and the client's progress (rules G1–G3).
+/// merge of their hits and the client's progress (rules G1–G3 and G5).
 struct CoordinatedGrep {
     /// The part of a grep that is assigned to one replica.
     struct ReplicaSearch {
@@ -49,6 +49,12 @@ struct CoordinatedGrep {
     let deadline: Instant
     var sources: [ReplicaSearch] = []
     var merger = HitMerger(sources: 0)
+    /// At QUORUM, the merged hits that have not been returned yet.
+    var window = ConfirmationWindow()
+    /// The ID of the grep that confirms the window.
+    var confirmationID: UInt64?
+    /// For a confirmation, the client's grep and the hits to confirm.
+    var confirming: (grep: UInt64, hits: [GrepQuery.KeyVersion])?
     var summary = GrepSummary()
     /// The client request that is waiting for the next batch.
     var pendingRequest: RequestID?
@@ -68,7 +74,7 @@ struct CoordinatedGrep {
     private(set) var isDone = false
 
     static let batchBytes = 128 << 10
-    private let batchDocuments: Int
+    let batchDocuments: Int
 
     init(
         query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: Instant,
@@ -165,8 +171,9 @@ struct CoordinatedGrep {
     mutating func take() -> [DocumentHit] {
         var hits: [DocumentHit] = []
         var size = 0
+        let usesWindow = isAtQuorum && confirming == nil
         while size < Self.batchBytes, hits.count < batchDocuments, !isDone,
-            var hit = merger.next()
+            var hit = usesWindow ? window.next() : merger.next()
         {
             var line = 0
             if let limit = query.limit { line = truncate(&hit, limit: limit) }
@@ -189,8 +196,10 @@ struct CoordinatedGrep {
             for index in sources.indices where merger.hasBufferedHits(index) {
                 markMissing(sources[index].partitions, .deadline)
             }
+            markMissing(window.partitions, .deadline)
         }
-        if isStopping || (sources.allSatisfy(\.isFinished) && merger.isFinished) { isDone = true }
+        let isExhausted = sources.allSatisfy(\.isFinished) && merger.isFinished && window.isEmpty
+        if isStopping || isExhausted { isDone = true }
         return hits
     }
 

@@ -1,8 +1,9 @@
 import GrepvineDistCore
 import GrepvineScan
+import GrepvineSearch
 
-/// Assignment of partitions to replicas. Each partition is searched exactly once on a live, in-sync
-/// owner, and moves to another owner if that one fails (rule G2).
+/// Assignment of partitions to replicas. Each partition is searched on one live, in-sync owner or
+/// on a quorum, and another owner takes over from one that fails (rules G2 and G5).
 extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
@@ -11,8 +12,13 @@ extension GrepCoordinator {
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        let (assignments, missing) = assign(
-            partitions, toAllOwners: onAllOwners, excluding: attempts.all, context, replica)
+        let (assignments, missing) =
+            if let stream = streams[id], stream.isAtQuorum {
+                assignQuorums(partitions, of: stream, excluding: attempts.all, context, replica)
+            } else {
+                assign(
+                    partitions, toAllOwners: onAllOwners, excluding: attempts.all, context, replica)
+            }
         if attempts.stale.isEmpty {
             streams[id]?.markMissing(missing, reason)
         } else if !missing.isEmpty {
@@ -31,11 +37,7 @@ extension GrepCoordinator {
         var missing = PartitionSet()
         for partition in partitions.elements {
             let owners = (context.topology?.establishedOwners(of: partition) ?? []).filter {
-                owner in
-                !excluding.contains(owner)
-                    && (owner == context.id
-                        ? replica.state(of: partition, context).countsForQuorum
-                        : context.isReachable(owner))
+                !excluding.contains($0) && canSearch(partition, on: $0, context, replica)
             }
             if toAllOwners, !owners.isEmpty {
                 for owner in owners {
@@ -50,8 +52,17 @@ extension GrepCoordinator {
         return (assignments, missing)
     }
 
+    /// Whether an owner may be able to search the partition, as far as this node knows.
+    func canSearch(
+        _ partition: Partition, on owner: NodeID, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        owner == context.id
+            ? replica.state(of: partition, context).countsForQuorum : context.isReachable(owner)
+    }
+
     /// The first responsive owner in this node's zone, or else in any zone, or else any owner.
-    private func best(of owners: [NodeID], _ context: borrowing NodeContext) -> NodeID? {
+    func best(of owners: [NodeID], _ context: borrowing NodeContext) -> NodeID? {
         let responsive = owners.filter { isResponsive($0, context) }
         return responsive.first { context.peers[$0]?.isInOtherZone != true } ?? responsive.first
             ?? owners.first
@@ -72,6 +83,7 @@ extension GrepCoordinator {
         for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
             let search = context.nextID()
             guard let stream = streams[id] else { return }
+            let after = stream.isAtQuorum ? stream.merger.lastKey : after
             let end = batchDeadline(with: owner, for: id, context)
             streams[id]?.add(
                 CoordinatedGrep.ReplicaSearch(
@@ -84,6 +96,9 @@ extension GrepCoordinator {
                 partitions: partitions, after: after, position: stream.start,
                 query: stream.query(about: partitions))
             message.allowsStale = attempts.allowsStale
+            message.unconfirmed = stream.confirming?.hits.filter { hit in
+                partitions.contains(Partition(of: hit.key)) && after.map { $0 < hit.key } ?? true
+            }
             send(message, as: search, to: owner, until: stream.deadline, &context)
         }
     }
@@ -125,12 +140,12 @@ extension GrepCoordinator {
             return fail(search: search, because: reason, &context, replica)
         }
         streams[id]?.receive(batch, from: index, now: context.now.instant)
-        resolveHedge(id, index, batch, &context)
+        resolveHedge(id, index, batch, &context, replica)
         if source.hedgeOf == nil {
             reassign(batch.skipped.unavailable, of: source, at: epoch, for: id, &context, replica)
             reassignStale(batch.skipped, of: source, for: id, &context, replica)
         }
-        pump(id, &context)
+        pump(id, &context, replica)
     }
 
     /// Reassigns the partitions that a replica skipped as stale to other owners.
@@ -164,14 +179,14 @@ extension GrepCoordinator {
             return
         }
         context.metrics.grep.replans += 1
-        streams[id]?.end(index)
-        if streams[id]?.promoteHedges(of: search) != true {
+        streams[id]?.abandon(index)
+        if streams[id]?.promoteHedges(of: search) != true || streams[id]?.isAtQuorum == true {
             self.search(
                 source.partitions, after: source.lastKey,
                 attempts: source.attempts.failed([source.owner]),
                 because: reason, for: id, &context, replica)
         }
-        pump(id, &context)
+        pump(id, &context, replica)
     }
 
     mutating func failSearches(

@@ -15,8 +15,12 @@ extension GrepCoordinator {
         for source in stream.slowSources(minDelay: minDelay, now: context.now.instant) {
             guard streams[id]?.mayHedge(source) == true else { continue }
             let attempts = source.attempts.failed(slow.map(\.owner))
-            let (assignments, missing) = assign(
-                source.partitions, excluding: attempts.all, context, replica)
+            let (assignments, missing) =
+                stream.isAtQuorum
+                ? assignQuorums(
+                    source.partitions, of: stream, excluding: attempts.all,
+                    replacing: source.search, context, replica)
+                : assign(source.partitions, excluding: attempts.all, context, replica)
             // A hedge that covers only some of the partitions could not replace the slow search.
             guard missing.isEmpty, !assignments.isEmpty else { continue }
             guard hedging.budget.tryAcquire() else {
@@ -34,10 +38,14 @@ extension GrepCoordinator {
 
     /// Cancels the losing searches if this batch decides a hedge race.
     mutating func resolveHedge(
-        _ id: UInt64, _ index: Int, _ batch: GrepBatchMessage, _ context: inout NodeContext
+        _ id: UInt64, _ index: Int, _ batch: GrepBatchMessage, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         guard let (lost, won) = streams[id]?.resolveHedge(index, batch) else { return }
         if won { context.metrics.grep.hedgesWon += 1 }
         cancelSearches(lost, &context)
+        guard won, streams[id]?.isAtQuorum == true, let slow = lost.first else { return }
+        // A hedge may run on an owner that has meanwhile taken another place in the quorum.
+        search(slow.partitions, after: nil, attempts: slow.attempts, for: id, &context, replica)
     }
 }

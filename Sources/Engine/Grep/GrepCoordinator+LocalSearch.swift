@@ -21,7 +21,9 @@ extension GrepCoordinator {
             let batch = GrepBatchMessage(.complete, skipped: skipped)
             return deliver(batch, of: request, to: peer, &context)
         }
-        guard localSearches.count < context.limits.maxConcurrentSearches else {
+        // Each search that was admitted may need a confirmation to finish.
+        let limit = context.limits.maxConcurrentSearches
+        guard localSearches.count / (message.unconfirmed == nil ? 1 : 2) < limit else {
             context.metrics.overloaded += 1
             context.metrics.grep.searchesRejected += 1
             return deliver(GrepBatchMessage(.overloaded), of: request, to: peer, &context)
@@ -34,6 +36,13 @@ extension GrepCoordinator {
                 among: partitions, for: message.query, at: context.now.wall, in: replica.store)
             skipped.stale.formUnion(incomplete)
             partitions.subtract(incomplete)
+        }
+        let newer = message.unconfirmed.map {
+            replica.newerVersions(than: $0, skipped: &skipped, context)
+        }
+        if let newer, newer.allSatisfy({ $0.location == nil }) {
+            let batch = GrepBatchMessage(.complete, skipped: skipped, hits: newer.map(\.retraction))
+            return deliver(batch, of: request, to: peer, &context)
         }
         // The minimum key versions that the query requires were checked above. Removing them lets
         // otherwise identical searches share a scan.
@@ -50,6 +59,7 @@ extension GrepCoordinator {
             timeout: budget, maxBytes: maxBytes(for: query, context),
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
+        task.newerVersions = newer
         context.effects.append(.search(task))
     }
 
@@ -59,15 +69,17 @@ extension GrepCoordinator {
         _ replica: borrowing LocalReplica
     ) -> SkippedPartitions {
         var skipped = SkippedPartitions()
+        // The destination of a move and a replica that has missed writes count towards a quorum.
+        let isAlone = message.query.consistency == .one
         for partition in message.partitions.elements
         where !replica.state(of: partition, context).countsForQuorum
-            || !context.isEstablishedOwner(of: partition)
+            || isAlone && !context.isEstablishedOwner(of: partition)
             || !context.admits(epoch: epoch, for: partition)
         {
             skipped.unavailable.insert(partition)
         }
         guard context.configuration.plantedBug != .staleSearches else { return skipped }
-        if !message.allowsStale, replica.partitions.behindCount > 0 {
+        if isAlone, !message.allowsStale, replica.partitions.behindCount > 0 {
             for partition in message.partitions.elements
             where replica.state(of: partition, context) == .catchingUp
                 && !skipped.unavailable.contains(partition)

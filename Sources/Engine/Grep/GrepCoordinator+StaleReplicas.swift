@@ -55,6 +55,6 @@ extension GrepCoordinator {
             source.partitions, after: source.lastKey, onAllOwners: source.resumesOnAllOwners,
             attempts: source.attempts, for: id, &context,
             replica)
-        pump(id, &context)
+        pump(id, &context, replica)
     }
 }

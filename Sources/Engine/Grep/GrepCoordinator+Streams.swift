@@ -12,6 +12,7 @@ extension GrepCoordinator {
         var (query, start) = (query, GrepPosition?.none)
         do throws(Failure) {
             try query.checkKeyVersionLimits()
+            try checkSupport(of: query, context)
             try checkConcurrency(query.restriction)
             // Whether a required version is met would reveal the version of a key out of scope.
             if let scope = query.scope { query.atLeast.removeAll { !scope.contains($0.key.bytes) } }
@@ -32,7 +33,7 @@ extension GrepCoordinator {
         } catch {
             return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
         }
-        guard streams.count < context.limits.maxConcurrentGreps else {
+        guard clientStreamCount < context.limits.maxConcurrentGreps else {
             context.metrics.overloaded += 1
             let text =
                 "too many concurrent greps on this node, the limit is"
@@ -41,6 +42,7 @@ extension GrepCoordinator {
             return context.reply(.failure(Failure(.overloaded, text)), to: request)
         }
         context.metrics.grep.greps += 1
+        if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
         let id = context.nextID()
         let end =
             context.now.instant + min(deadline ?? context.timeouts.grep, .seconds(600))
@@ -54,7 +56,7 @@ extension GrepCoordinator {
             onAllOwners: query.options.searchesAllOwners,
             for: id, &context, replica)
         scheduleTimer(id, &context)
-        pump(id, &context)
+        pump(id, &context, replica)
     }
 
     /// Throws if this node already coordinates as many greps for the user as the user may have.
@@ -68,9 +70,16 @@ extension GrepCoordinator {
                 + " \(limit); nothing was searched")
     }
 
+    private func isStream(_ id: UInt64, of session: UInt64) -> Bool {
+        streams[id]?.session == session && streams[id]?.confirming == nil
+    }
+
     /// Handles a client's request for the next batch.
-    mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
-        guard streams[id]?.session == request.session else {
+    mutating func next(
+        _ id: UInt64, _ request: RequestID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard isStream(id, of: request.session) else {
             let text = "grep stream \(id) has ended or was not opened on this connection"
             return context.reply(.failure(Failure(.unknownStream, text)), to: request)
         }
@@ -79,11 +88,11 @@ extension GrepCoordinator {
         }
         streams[id]?.pendingRequest = request
         streams[id]?.lastUse = context.now.instant
-        pump(id, &context)
+        pump(id, &context, replica)
     }
 
     mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
-        guard streams[id]?.session == request.session else {
+        guard isStream(id, of: request.session) else {
             return context.reply(
                 .hits(GrepBatch(stream: id, hits: [], summary: GrepSummary())), to: request)
         }
@@ -94,8 +103,13 @@ extension GrepCoordinator {
 
     /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
     /// needs.
-    mutating func pump(_ id: UInt64, _ context: inout NodeContext) {
-        guard let request = streams[id]?.pendingRequest, var stream = streams[id] else { return }
+    mutating func pump(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let id = streams[id]?.confirming?.grep ?? id
+        guard let request = streams[id]?.pendingRequest else { return }
+        if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
+        guard var stream = streams[id] else { return }
         let hits = stream.take()
         streams[id] = stream
         if stream.isDone {
@@ -167,14 +181,14 @@ extension GrepCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let stream = streams[id] else { return }
-        if stream.pendingRequest == nil,
+        if stream.pendingRequest == nil, stream.confirming == nil,
             stream.lastUse + context.timeouts.idleStream <= context.now.instant
         {
             return closeStream(id, &context)
         }
         if stream.deadline <= context.now.instant, stream.pendingRequest != nil {
             streams[id]?.stop()
-            return pump(id, &context)
+            return pump(id, &context, replica)
         }
         for source in stream.sources
         where source.isWaiting && source.deadline <= context.now.instant {
@@ -184,7 +198,7 @@ extension GrepCoordinator {
         scheduleTimer(id, &context)
     }
 
-    private mutating func scheduleTimer(_ id: UInt64, _ context: inout NodeContext) {
+    mutating func scheduleTimer(_ id: UInt64, _ context: inout NodeContext) {
         guard let stream = streams[id] else { return }
         let slow = stream.nextHedgeTime(minDelay: context.timeouts.grepHedge) ?? .distantFuture
         let times = [
@@ -198,6 +212,7 @@ extension GrepCoordinator {
         guard let stream = streams.removeValue(forKey: id) else { return }
         cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
         for source in stream.sources { streamIDBySearch[source.search] = nil }
+        if let confirmation = stream.confirmationID { closeStream(confirmation, &context) }
     }
 
     /// Closes all streams of a disconnected client.

@@ -14,11 +14,15 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     /// Whether the replica should also search partitions in which it may have missed writes. Set
     /// when no up-to-date replica is available.
     var allowsStale = false
+    /// For a confirmation, the hits to confirm, in key order. The replica replies only for keys of
+    /// which it has a newer version (rule G5).
+    var unconfirmed: [GrepQuery.KeyVersion]?
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 256)
         partitions.write(to: &body)
-        let flags: UInt8 = (after == nil ? 0 : 1) | (position == nil ? 0 : 2)
+        var flags: UInt8 = (after == nil ? 0 : 1) | (position == nil ? 0 : 2)
+        if unconfirmed != nil { flags |= 16 }
         body.write(flags | (allowsStale ? 4 : 0) | (query.scope == nil ? 0 : 8))
         body.write(uint16Prefixed: after?.bytes ?? [])
         if let position {
@@ -27,6 +31,7 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
             body.write(UInt64(position.matchingLines))
         }
         query.scope?.write(to: &body)
+        unconfirmed?.write(to: &body)
         body.write(raw: Request.grep(query).encoded())
         return body.bytes
     }
@@ -43,7 +48,7 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let partitions = PartitionSet(reading: &reader),
-            let flags = reader.readUInt8(), flags < 16, let key = reader.readUInt16Prefixed()
+            let flags = reader.readUInt8(), flags < 32, let key = reader.readUInt16Prefixed()
         else { return nil }
         var position: GrepPosition?
         if flags & 2 != 0 {
@@ -55,6 +60,8 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
             guard let read = KeyScope(reading: &reader) else { return nil }
             scope = read
         }
+        let unconfirmed = flags & 16 == 0 ? nil : [GrepQuery.KeyVersion](reading: &reader)
+        guard flags & 16 == 0 || unconfirmed != nil else { return nil }
         guard let rest = reader.read(count: reader.remaining),
             case .grep(let query)? = try? Array(rest).withUnsafeBytes({ try Request(decoding: $0) })
         else { return nil }
@@ -62,6 +69,7 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
             partitions: partitions, after: flags & 1 == 1 ? Key(Array(key)) : nil,
             position: position, query: query)
         allowsStale = flags & 4 != 0
+        self.unconfirmed = unconfirmed
         self.query.restriction = scope.map(GrepRestriction.init(onReplicas:))
     }
 
@@ -97,6 +105,29 @@ extension KeyScope {
             )
         }
         self.init(entries)
+    }
+}
+
+extension [GrepQuery.KeyVersion] {
+    fileprivate func write(to body: inout ByteWriter) {
+        body.write(UInt32(count))
+        for item in self {
+            body.write(uint16Prefixed: item.key.bytes)
+            body.write(item.version.clock.rawValue)
+            body.write(item.version.origin)
+        }
+    }
+
+    fileprivate init?(reading reader: inout ByteReader) {
+        guard let count = reader.readUInt32(), count <= GrepQuery.maxKeyVersions else { return nil }
+        self = []
+        for _ in 0..<count {
+            guard let key = reader.readUInt16Prefixed(), (1...Key.maxLength).contains(key.count),
+                let clock = reader.readUInt64(), let origin = reader.readUInt64()
+            else { return nil }
+            let version = Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
+            append(GrepQuery.KeyVersion(Key([UInt8](key)), version))
+        }
     }
 }
 

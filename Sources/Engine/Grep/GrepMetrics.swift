@@ -7,6 +7,10 @@ package struct GrepMetrics: Sendable {
     /// Number of incomplete results, indexed by reason.
     package var incomplete = [UInt64](
         repeating: 0, count: GrepSummary.IncompleteReason.allCases.count)
+    package var quorumGreps: UInt64 = 0
+    package var confirmations: UInt64 = 0
+    package var unconfirmedHits: UInt64 = 0
+    package var supersededHits: UInt64 = 0
     package var replans: UInt64 = 0
     package var repliesTruncated: UInt64 = 0
     package var hedges: UInt64 = 0
@@ -37,7 +41,7 @@ extension PrometheusRenderer {
             "grep_streams",
             "Grep queries coordinated by this node that are still running or returning results; "
                 + "limited by --grep-max-concurrent.",
-            node.greps.streams.count
+            node.greps.clientStreamCount
         )
         report.counter(
             "grep_incomplete_total",
@@ -48,6 +52,25 @@ extension PrometheusRenderer {
             GrepSummary.IncompleteReason.allCases.map {
                 ($0.name, metrics.incomplete[Int($0.rawValue)])
             })
+        report.counter(
+            "grep_quorum_total",
+            "Grep queries at consistency level QUORUM that this node coordinated for clients.",
+            metrics.quorumGreps)
+        report.counter(
+            "grep_confirmations_total",
+            "Round trips in which this node, as coordinator of a QUORUM grep, asked replicas for "
+                + "newer versions of a batch of hits.",
+            metrics.confirmations)
+        report.counter(
+            "grep_disputed_hits_total",
+            "Hits of QUORUM greps that needed a confirmation, because the replicas searched did "
+                + "not all report the same version.",
+            metrics.unconfirmedHits)
+        report.counter(
+            "grep_superseded_hits_total",
+            "Hits of QUORUM greps that were replaced or withdrawn, because the confirmation found "
+                + "a newer version or a deletion.",
+            metrics.supersededHits)
         report.counter(
             "grep_replans_total",
             "Times this node, as coordinator, had to reassign part of a grep query because a "

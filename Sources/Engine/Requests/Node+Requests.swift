@@ -154,7 +154,7 @@ extension Node {
             }
             greps.begin(query, id, deadline: deadline, &context, replica)
         case .ingest(let batch): begin(batch, id, deadline: deadline)
-        case .grepNext(let stream): greps.next(stream, id, &context)
+        case .grepNext(let stream): greps.next(stream, id, &context, replica)
         case .grepCancel(let stream): greps.cancel(stream, id, &context)
         case .topology:
             context.reply(

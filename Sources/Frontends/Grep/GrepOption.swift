@@ -75,6 +75,7 @@ struct GrepOption: Sendable {
         GrepOption("maxbytes", .number(1...maxByteLimit) { $0.query.maxBytes = $1 }),
         GrepOption("maxreplybytes", .number(1...maxByteLimit) { $0.query.maxReplyBytes = $1 }),
         GrepOption("cursor", .text(maxLength: GrepCursor.maxLength) { $0.cursor = $1 }),
+        GrepOption("consistency", .text(setConsistency)),
         GrepOption("atleast", .keyVersion { $0.atLeast.append($1) }, isRepeatable: true),
         GrepOption(
             "timeout", .number(1...maxTimeoutMilliseconds) { $0.timeout = .milliseconds($1) }),
@@ -111,6 +112,15 @@ struct GrepOption: Sendable {
         } catch {
             throw GrepOptionError(error.description)
         }
+    }
+
+    @Sendable private static func setConsistency(
+        _ query: inout GrepQuery, _ name: String
+    ) throws(GrepOptionError) {
+        guard let level = GrepQuery.Consistency(name) else {
+            throw GrepOptionError("consistency is '\(name)', it must be one or quorum")
+        }
+        query.consistency = level
     }
 
     @Sendable private static func setType(

@@ -98,10 +98,11 @@ package struct HistoryChecker {
     package private(set) var completed = 0
     package private(set) var succeeded = 0
     /// Maximum difference between a node's wall clock and true time.
-    private let skew: Duration
+    let skew: Duration
     /// Whether values may be evicted. A read may then miss at any time, but must still never return
     /// an older version (rule E1).
-    private let allowsEviction: Bool
+    let allowsEviction: Bool
+    private(set) var quorumGreps = QuorumGrepChecker()
     private var calls: [Call] = []
     private var keys: [Key: KeyHistory] = [:]
     /// Maps each written value to the number of the call that wrote it.
@@ -132,6 +133,7 @@ package struct HistoryChecker {
     ) -> Int {
         let number = calls.count
         recordInRegister(operation, number, after: earlier)
+        quorumGreps.invoke(operation, number)
         let known = keys[operation.key]
         calls.append(
             Call(
@@ -167,6 +169,7 @@ package struct HistoryChecker {
         completed += 1
         let call = calls[number]
         recordInRegister(outcome, of: call.operation, number)
+        quorumGreps.complete(number, of: call.operation.key, outcome)
         switch outcome {
         case .entry(let entry?): checkValue(entry, number, call)
         case .entry(nil): checkMiss(number, call, at: time)
@@ -195,6 +198,9 @@ package struct HistoryChecker {
     /// Returns the newest version of a call's key that a QUORUM or ALL operation had returned when
     /// the call was invoked.
     package func committedVersion(of call: Int) -> Version { calls[call].committedVersion }
+
+    /// Returns the newest version of the key that a QUORUM or ALL operation has returned.
+    func committedVersion(of key: Key) -> Version { keys[key]?.committedVersion ?? .zero }
 
     /// Records that a machine crashed and lost its in-memory state.
     package mutating func recordCrash(_ machine: Int) { crashCount[machine, default: 0] += 1 }

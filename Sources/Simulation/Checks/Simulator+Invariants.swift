@@ -162,7 +162,9 @@ extension Simulator {
             violations.append("\(key) cannot be read after the faults")
         }
         for machine in machines {
-            grep(workload.query(&random), of: machine.index % clients.count, at: machine)
+            var query = workload.query(&random)
+            if plan.hasQuorumGreps, machine.index.isMultiple(of: 2) { query.consistency = .quorum }
+            grep(query, of: machine.index % clients.count, at: machine)
         }
         run(until: now + 5_000_000_000)
         for number in calls.indices where !calls[number].isOver {
@@ -195,7 +197,7 @@ extension Simulator {
     }
 
     /// Naive substring search, which is many times faster than the generic `contains`.
-    private static func holds(_ line: ArraySlice<UInt8>, _ pattern: [UInt8]) -> Bool {
+    static func holds(_ line: ArraySlice<UInt8>, _ pattern: [UInt8]) -> Bool {
         line.withUnsafeBufferPointer { line in
             guard line.count >= pattern.count else { return false }
             return (0...line.count - pattern.count).contains { start in

@@ -97,13 +97,15 @@ package struct SimulationPlan: Sendable {
     package private(set) var topologyScript: TopologyScript?
     /// Whether no clock is corrupted after a blackout while the other clocks could not outvote it.
     private(set) var sparesClocksAfterBlackout = false
+    /// Whether clients also grep at QUORUM, as in one run in two.
+    package private(set) var hasQuorumGreps = false
 
     /// The number of machines, including those that start later.
     var machineCount: Int { nodes + (topologyScript?.spares ?? 0) }
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 4
+    package static let latestRevision = 5
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -141,6 +143,13 @@ package struct SimulationPlan: Sendable {
         if revision >= 2 { applyRevision2(seed: seed) }
         if revision >= 3, hasRedisClients { applyRevision3(seed: seed) }
         if revision >= 4 { applyRevision4(seed: seed) }
+        if revision >= 5 { applyRevision5(seed: seed) }
+    }
+
+    /// Adds greps at QUORUM.
+    private mutating func applyRevision5(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 5 << 56)
+        hasQuorumGreps = random.oneIn(2)
     }
 
     /// Adds changes of the topology, except to nodes whose memory is too full to receive

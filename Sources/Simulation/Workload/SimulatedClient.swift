@@ -44,6 +44,8 @@ struct ClientCall {
         /// The keys whose grep results are checked for staleness like reads, each with its call
         /// number in the `HistoryChecker`.
         let reads: [Key: Int]
+        /// The state against which a grep at QUORUM is checked.
+        var quorumStart: QuorumGrepChecker.Start?
         var hits: [DocumentHit] = []
         /// The grep's summary; nil until the stream ends.
         var summary: GrepSummary?

@@ -27,6 +27,8 @@ extension Simulator {
         }
         if client >= plan.clients {
             beginLedgerCall(of: client, at: machine)
+        } else if plan.hasQuorumGreps, random.oneIn(25) {
+            beginQuorumGrep(of: client, at: machine)
         } else if Int.random(in: 0..<60, using: &random) == 0 {
             if greps.isMultiple(of: 2) {
                 grepAll(of: client, at: machine)
@@ -76,9 +78,8 @@ extension Simulator {
     ) {
         greps += 1
         log { "c\(client) \(calls.count) grep \(query.pattern) at n\(machine.index)" }
-        send(
-            .grep(query), .grep(ClientCall.Grep(query: query, reads: reads)), of: client,
-            at: machine)
+        let grep = ClientCall.Grep(query: query, reads: reads, quorumStart: quorumStart(of: query))
+        send(.grep(query), .grep(grep), of: client, at: machine)
     }
 
     /// Sends a grep that matches every line and demands, for each key, at least the newest version
@@ -316,6 +317,7 @@ extension Simulator {
         if let summary = batch.summary {
             if isFinalPhase { checkFinalGrep(grep, summary) }
             checkReads(grep, summary)
+            checkQuorumGrep(grep, summary, number)
             return finish(number)
         }
         calls[number].payload = .request(.grepNext(stream: batch.stream))

@@ -8,6 +8,7 @@ struct GrepBench {
     private let console: Console
     private let patterns: [String]
     private let maxDuration: Duration
+    private let level: Consistency?
 
     /// Bounds on the number of runs per query.
     private static let maxRuns = 200
@@ -17,6 +18,7 @@ struct GrepBench {
         access = invocation.cluster
         console = invocation.console
         patterns = invocation.values.texts("grep")
+        level = invocation.values.consistency("consistency")
         maxDuration = .seconds(invocation.values.integer("seconds"))
     }
 
@@ -31,6 +33,9 @@ struct GrepBench {
     }
 
     func run() async throws -> ExitCode {
+        guard let level = GrepQuery.Consistency((level ?? .one).rawValue) else {
+            throw CommandError("--consistency must be ONE or QUORUM with --grep")
+        }
         var rows = [
             [
                 "pattern", "lines", "documents", "bytes read", "all p50 µs", "p99 µs",
@@ -41,6 +46,7 @@ struct GrepBench {
         for pattern in patterns {
             let (all, first) = try await access.use { client in
                 var query = GrepQuery(pattern)
+                query.consistency = level
                 query.output = .lineCounts
                 let all = try await measure(query, client)
                 query.output = .lines

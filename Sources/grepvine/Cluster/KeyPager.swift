@@ -55,7 +55,7 @@ extension Command {
                 + " that no key matched, 3 that some partitions could not be searched."
         ]
     ) { invocation in
-        var pages = try KeyPager(invocation.values)
+        var pages = try KeyPager(invocation.values, consistency: invocation.values.grepConsistency)
         let output = invocation.console.output
         let counts = invocation.values.toggle("count")
         let end: UInt8 = invocation.values.toggle("null") ? 0 : .lineFeed

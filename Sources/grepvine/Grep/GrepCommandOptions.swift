@@ -23,7 +23,7 @@ struct GrepCommandOptions {
                 throw CommandError(
                     "--limit cannot be used with --files; use -m to limit the matches per file")
             }
-            for flag in ["cursor", "max-bytes", "max-reply-bytes"]
+            for flag in ["cursor", "max-bytes", "max-reply-bytes", "consistency"]
             where values.optionalText(flag) != nil {
                 throw CommandError("--\(flag) cannot be used with --files")
             }
@@ -47,6 +47,7 @@ struct GrepCommandOptions {
         }
         query = Self.query(of: patterns, values)
         query.filter = try Self.filter(values)
+        query.consistency = values.grepConsistency
         query.atLeast = try Self.minVersions(values)
         style = GrepStyle(values, console, files)
         try configureFormat(values)

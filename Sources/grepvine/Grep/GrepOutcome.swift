@@ -48,7 +48,7 @@ struct GrepOutcome: Hashable {
         let reasons = GrepSummary.IncompleteReason.allCases.filter(summary.reasons.contains).map {
             reason in
             switch reason {
-            case .unreachable: "no live replica is in sync"
+            case .unreachable: "too few live replicas are in sync"
             case .deadline: "timed out (--timeout)"
             case .bytes:
                 "a node reached its scan limit (--max-bytes), or one document's hits"

@@ -171,6 +171,11 @@ extension ResolvedSettings {
         settings.first { $0.flag == flag }?.kind.defaultPort
     }
 
+    /// The level given to `grep` or `keys`.
+    var grepConsistency: GrepQuery.Consistency {
+        optionalText("consistency").map { unwrap("consistency", .init($0)) } ?? .one
+    }
+
     func consistency(_ flag: String) -> Consistency? {
         optionalText(flag).map { unwrap(flag, Consistency($0)) }
     }

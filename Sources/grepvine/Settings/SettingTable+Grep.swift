@@ -45,6 +45,11 @@ extension Setting {
             "cursor", .text("CURSOR"),
             "Continue from the cursor printed with the previous page. The query must be the same, "
                 + "except for limits."),
+        Setting(
+            flag: "consistency", .choice(of: GrepQuery.Consistency.self), default: .none,
+            .connection, for: ["grep", "keys"],
+            "Consistency level: search one replica of each partition, which is the default, or a "
+                + "majority, which reflects all writes acknowledged at QUORUM."),
         matching(
             "at-least", .repeated(.raw("KEY=VERSION")),
             "Search only replicas that have this version of the key or a newer one. May be given "

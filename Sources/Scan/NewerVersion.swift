@@ -1,0 +1,26 @@
+package import GrepvineDistCore
+package import GrepvineStorage
+
+/// A replica's state of a key that supersedes the version of a hit (rule G5).
+package struct NewerVersion: Hashable, Sendable {
+    package let key: Key
+    package let version: Version
+    /// The record to search; nil if the key was deleted, has expired or was evicted.
+    package let location: RecordLocation?
+
+    package init(key: Key, version: Version, location: RecordLocation?) {
+        self.key = key
+        self.version = version
+        self.location = location
+    }
+
+    /// The result for a version that does not match.
+    package var retraction: DocumentHit {
+        DocumentHit(key: key, version: version, matchingLines: 0)
+    }
+}
+
+extension DocumentHit {
+    /// Whether this result of a confirmation only withdraws the hits of older versions.
+    package var isRetraction: Bool { matchingLines == 0 }
+}

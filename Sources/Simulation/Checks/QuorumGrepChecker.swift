@@ -1,0 +1,98 @@
+import GrepvineDistCore
+
+/// Checks the results of greps at QUORUM against the history of the clients' writes (rule G5).
+struct QuorumGrepChecker {
+    /// What the clients knew when a grep began.
+    struct Start {
+        let time: WallTime
+        /// The newest version of each key that a QUORUM or ALL operation had returned.
+        let committed: [Key: Version]
+    }
+
+    /// The text and the expiry of one version.
+    private struct Document {
+        let text: [UInt8]
+        let expiry: WallTime?
+
+        /// Keeps only the start of the value, because padding follows the words.
+        init(_ value: [UInt8], expiry: WallTime?) {
+            (text, self.expiry) = (Array(value.prefix(100)), expiry)
+        }
+    }
+
+    private struct Write {
+        /// Nil for a delete or a change of the expiry.
+        let document: Document?
+        /// Nil while the client does not know it.
+        var version: Version?
+    }
+
+    /// The writes of each key by call number, without those that certainly reached no replica.
+    private var writes: [Key: [Int: Write]] = [:]
+    private var documents: [Key: [Version: Document]] = [:]
+
+    mutating func invoke(_ operation: HistoryChecker.Operation, _ call: Int) {
+        let document: Document?
+        switch operation.kind {
+        case .get: return
+        case .set(let value, let expiry): document = Document(value, expiry: expiry)
+        case .exchange(let value): document = Document(value, expiry: nil)
+        case .delete, .expire: document = nil
+        }
+        writes[operation.key, default: [:]][call] = Write(document: document)
+    }
+
+    mutating func complete(_ call: Int, of key: Key, _ outcome: HistoryChecker.Outcome) {
+        switch outcome {
+        case .entry(let entry?):
+            documents[key, default: [:]][entry.version] = Document(
+                entry.value, expiry: entry.expiry)
+        case .written(let receipt): acknowledge(call, of: key, receipt.version)
+        case .exchanged(_, let version): acknowledge(call, of: key, version)
+        case .failed(let failure) where failure.isDefinite && failure.code == .unavailable:
+            writes[key]?[call] = nil
+        case .failed(let failure): writes[key]?[call]?.version = failure.version
+        case .entry(nil), .noReply: break
+        }
+    }
+
+    private mutating func acknowledge(_ call: Int, of key: Key, _ version: Version) {
+        writes[key]?[call]?.version = version
+        if let document = writes[key]?[call]?.document {
+            documents[key, default: [:]][version] = document
+        }
+    }
+
+    /// Returns the fault of a hit, or nil if it is valid.
+    func fault(of hit: DocumentHit, _ query: GrepQuery, _ start: Start, skew: Duration) -> String? {
+        if let committed = start.committed[hit.key], hit.version < committed {
+            return "returned \(hit.version) of \(hit.key), which \(committed) had superseded"
+        }
+        guard let document = documents[hit.key]?[hit.version] else { return nil }
+        if let expiry = document.expiry, expiry + skew < start.time {
+            return "returned \(hit.key), which had expired"
+        }
+        return Self.selects(query, document) ? nil : "returned \(hit.key), which does not match"
+    }
+
+    /// Whether the grep had to find the key: its committed version matches, and no write that may
+    /// be newer explains its absence.
+    ///
+    /// - Parameter end: The latest time that a node's clock may have shown during the grep.
+    func mustFind(_ key: Key, _ query: GrepQuery, _ start: Start, end: WallTime) -> Bool {
+        func isFound(_ document: Document?) -> Bool {
+            guard let document, document.expiry.map({ $0 > end }) ?? true else { return false }
+            return Self.selects(query, document)
+        }
+        guard let committed = start.committed[key], isFound(documents[key]?[committed])
+        else { return false }
+        return (writes[key] ?? [:]).values.allSatisfy { write in
+            write.version.map { $0 <= committed } ?? false || isFound(write.document)
+        }
+    }
+
+    private static func selects(_ query: GrepQuery, _ document: Document) -> Bool {
+        let hasMatch = Simulator.holds(document.text[...], Array(query.pattern.utf8))
+        return hasMatch != (query.output == .keysWithoutMatch)
+    }
+}

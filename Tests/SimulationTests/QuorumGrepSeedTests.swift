@@ -1,0 +1,36 @@
+import GrepvineEngine
+import GrepvineSimulation
+import Testing
+
+@Suite("Simulation runs with greps at QUORUM (G5)")
+struct QuorumGrepSeedTests {
+    private static let seeds = (1...200 as ClosedRange<UInt64>).filter {
+        let plan = SimulationPlan(seed: $0)
+        return plan.hasQuorumGreps && plan.nodes >= 3
+    }
+
+    @Test("greps at QUORUM keep their guarantee while the topology changes")
+    func topologyChanges() throws {
+        let seed = try #require(Self.seeds.first { SimulationPlan(seed: $0).topologyScript != nil })
+        let report = Simulation.run(seed: seed)
+        #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+        #expect(report.coverage["complete grep at QUORUM", default: 0] > 5)
+    }
+
+    @Test(
+        "the simulator detects a grep without confirmation or without a quorum",
+        arguments: [.unconfirmedHits, .singleReplicaGreps] as [NodeConfiguration.PlantedBug])
+    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug) {
+        var options = SimulationOptions()
+        options.plantedBug = bug
+        let found = Self.seeds.first { seed in
+            Simulation.run(seed: seed, options: options).violations.contains { $0.contains("(G5)") }
+        }
+        #expect(found != nil)
+    }
+
+    @Test("plans of earlier revisions have no greps at QUORUM")
+    func earlierRevisions() {
+        #expect(!Self.seeds.contains { SimulationPlan(seed: $0, revision: 4).hasQuorumGreps })
+    }
+}
