@@ -1,5 +1,5 @@
-/// A validator of the documents of an `IngestBatch`, which also builds their keys. It reads each
-/// document once, and allocates only for a key or member name with escape sequences.
+/// A validator of the documents of an `IngestBatch`, which also builds their keys. It reads a
+/// usual document once and without an allocation.
 package struct DocumentScanner {
     /// The maximum nesting depth of a document.
     package static let maxDepth = 128
@@ -10,6 +10,7 @@ package struct DocumentScanner {
     private let sharedLength: Int
     /// The name of the member that holds the key; nil if keys are generated.
     private let field: [UInt8]?
+    private let bytes: [UInt8]
     private var tokenizer: JSONTokenizer
 
     package init(_ batch: IngestBatch) {
@@ -17,7 +18,7 @@ package struct DocumentScanner {
         case .field(let name): (key, field) = (batch.prefix, name)
         case .generated(let stem): (key, field) = (batch.prefix + stem, nil)
         }
-        sharedLength = key.count
+        (sharedLength, bytes) = (key.count, batch.documents.bytes)
         tokenizer = JSONTokenizer(
             batch.documents.bytes, maxDepth: Self.maxDepth, options: .loneSurrogates)
     }
@@ -25,8 +26,24 @@ package struct DocumentScanner {
     /// Checks that a document is one JSON object, and sets `key`. If the key's member occurs more
     /// than once, the last one counts.
     package mutating func scan(_ document: DocumentBuffer.Entry) throws(IngestError) {
-        tokenizer.restart(at: document.range)
         key.removeLast(key.count - sharedLength)
+        if !scanOnFastPath(document.range) { try scanOnGeneralPath(document) }
+        if field == nil { appendOrdinal(document.ordinal) }
+    }
+
+    mutating func scanOnFastPath(_ range: Range<Int>) -> Bool {
+        unsafe bytes.withUnsafeBytes { bytes in
+            let text = unsafe UnsafeRawBufferPointer(rebasing: bytes[range])
+            guard let found = unsafe DocumentFastPath.keyRange(in: text, field: field) else {
+                return false
+            }
+            unsafe key.append(contentsOf: UnsafeRawBufferPointer(rebasing: text[found]))
+            return true
+        }
+    }
+
+    mutating func scanOnGeneralPath(_ document: DocumentBuffer.Entry) throws(IngestError) {
+        tokenizer.restart(at: document.range)
         let problem: (code: String, reason: String)?
         do {
             problem = try readDocument()
@@ -37,7 +54,6 @@ package struct DocumentScanner {
         if let problem {
             throw IngestError(line: document.line, code: problem.code, reason: problem.reason)
         }
-        if field == nil { appendOrdinal(document.ordinal) }
     }
 
     /// Returns the reason why a valid JSON text cannot be stored, or nil.
@@ -55,7 +71,7 @@ package struct DocumentScanner {
             if isField {
                 hasField = true
                 key.removeLast(key.count - sharedLength)
-                if value == .string { tokenizer.appendString(to: &key) }
+                if value == .string { key += tokenizer.string }
                 if value == .number { tokenizer.appendInteger(to: &key) }
             }
             try skipContent(of: value)

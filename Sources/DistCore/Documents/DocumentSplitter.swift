@@ -82,6 +82,9 @@ package struct DocumentSplitter: Sendable {
     package mutating func flush() {
         guard !current.documents.isEmpty || current.rejections.rejected > 0 else { return }
         var next = Batch()
+        if current.documents.size >= Self.batchSize {
+            next.documents.bytes.reserveCapacity(Self.batchSize + Self.batchSize / 16)
+        }
         next.documents.bytes += current.documents.bytes[current.documents.size...]
         current.documents.bytes.removeLast(next.documents.bytes.count)
         ready.append(current)
@@ -106,7 +109,7 @@ package struct DocumentSplitter: Sendable {
             (state, followsComma) = (.array, false)
             // Blank lines before the first array do not count as elements.
             if documentOffset == 0 { line = 1 }
-        } else if !Self.isWhitespace(byte) {
+        } else if !byte.isJSONWhitespace {
             state = .lines
             return 0
         } else if byte == UInt8(ascii: "\n"), documentOffset == 0 {
@@ -144,7 +147,7 @@ package struct DocumentSplitter: Sendable {
     private mutating func extendDocument(_ input: UnsafeRawBufferPointer) {
         var start = 0
         if documentLength == 0 {
-            while start < input.count, Self.isWhitespace(unsafe input[start]) { start += 1 }
+            while start < input.count, unsafe input[start].isJSONWhitespace { start += 1 }
             if start < input.count { documentOffset = offset + UInt64(start) }
         }
         offset += UInt64(input.count)
@@ -159,7 +162,7 @@ package struct DocumentSplitter: Sendable {
         let start = current.documents.size
         var length = documentLength
         if length <= maxDocumentSize + 1 {
-            while length > 0, Self.isWhitespace(current.documents.bytes[start + length - 1]) {
+            while length > 0, current.documents.bytes[start + length - 1].isJSONWhitespace {
                 length -= 1
             }
         }
@@ -182,10 +185,6 @@ package struct DocumentSplitter: Sendable {
 
     private mutating func reject(_ code: String, _ reason: String) {
         current.rejections.reject(IngestError(line: line, code: code, reason: reason))
-    }
-
-    private static func isWhitespace(_ byte: UInt8) -> Bool {
-        byte <= 0x20 && (byte == 0x20 || byte == 0x0a || byte == 0x0d || byte == 0x09)
     }
 
     /// Returns the position of the first LF, or the length of the input if it has none.

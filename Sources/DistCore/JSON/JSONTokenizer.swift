@@ -132,12 +132,6 @@ package struct JSONTokenizer {
         return range.count - 2 == text.count
     }
 
-    /// Appends `string` to `output`. It allocates only if there are escape sequences.
-    func appendString(to output: inout [UInt8]) {
-        let raw = bytes[range.lowerBound + 1..<range.upperBound - 1]
-        if raw.contains(UInt8(ascii: "\\")) { output += string } else { output += raw }
-    }
-
     /// Appends the text of the number that was just read, unless it has a fraction or an exponent.
     func appendInteger(to output: inout [UInt8]) {
         let text = bytes[range]
@@ -227,10 +221,8 @@ package struct JSONTokenizer {
     private mutating func skipPlainCharacters() {
         var position = index
         while position + 8 <= end {
-            let word = unsafe bytes.span.bytes.loadUInt64(position).littleEndian
-            let special =
-                word.bytes(below: 0x20) | word.bytes(equalTo: UInt8(ascii: "\""))
-                | word.bytes(equalTo: UInt8(ascii: "\\"))
+            let word = unsafe bytes.span.bytes.loadUInt64(position)
+            let special = word.littleEndian.specialBytesOfJSONString
             position += special.trailingZeroBitCount / 8
             if special != 0 { break }
         }

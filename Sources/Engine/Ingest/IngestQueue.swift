@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// A batch of documents whose writes a node coordinates.
-final class RunningIngest {
+struct RunningIngest {
     /// The number of low bits that hold the document's index in the request number of its write.
     static let indexBits: UInt64 = 16
 
@@ -25,7 +25,23 @@ final class RunningIngest {
         (self.id, self.batch, self.request, self.deadline) = (id, batch, request, deadline)
     }
 
-    var hasUnstartedDocuments: Bool { failure == nil && next < batch.documents.count }
+    var hasUnstartedDocuments: Bool {
+        guard case .none = failure else { return false }
+        return next < batch.documents.count
+    }
+
+    var isFinished: Bool { !hasUnstartedDocuments && pendingWrites == 0 }
+
+    /// Records a failed write. The document is rejected if a repeat would fail in the same way.
+    mutating func record(_ reason: Failure, ofDocument index: Int) {
+        pendingWrites -= 1
+        guard reason.code == .tooLarge || reason.code == .badRequest else {
+            failure = failure ?? reason
+            return
+        }
+        let line = batch.documents.entries[index].line
+        result.reject(IngestError(line: line, code: reason.code.rawValue, reason: reason.cause))
+    }
 
     func writeID(of index: Int) -> RequestID {
         RequestID(session: RequestID.ingestSession, number: id << Self.indexBits | UInt64(index))
@@ -44,7 +60,7 @@ struct IngestQueue {
     /// How long a batch may take to start all of its writes.
     static let timeout = Duration.seconds(30)
 
-    private(set) var batches: [RunningIngest] = []
+    var batches: [RunningIngest] = []
     /// The total size of the batches in bytes.
     private(set) var bytes = 0
     var pendingWrites = 0
@@ -54,8 +70,8 @@ struct IngestQueue {
     var budget: RequestBudget?
     private var lastID: UInt64 = 0
 
-    /// The oldest batch that has documents to start.
-    var current: RunningIngest? { batches.first { $0.hasUnstartedDocuments } }
+    /// The position of the oldest batch that has documents to start.
+    var current: Int? { batches.indices.first { batches[$0].hasUnstartedDocuments } }
 
     mutating func append(_ batch: IngestBatch, _ request: RequestID, deadline: Instant) {
         lastID += 1
@@ -63,16 +79,40 @@ struct IngestQueue {
         bytes += batch.documents.size
     }
 
-    /// Returns the batch to which a write belongs.
-    func batch(ofWrite number: UInt64) -> RunningIngest? {
-        batches.first { $0.id == number >> RunningIngest.indexBits }
+    /// Counts the replies to writes, and removes them.
+    mutating func count(_ replies: inout IngestReplies) {
+        var rest = replies.written[...]
+        while let first = rest.first {
+            let id = first >> RunningIngest.indexBits
+            let count = rest.prefix { $0 >> RunningIngest.indexBits == id }.count
+            rest = rest.dropFirst(count)
+            guard let index = batches.firstIndex(where: { $0.id == id }) else { continue }
+            batches[index].pendingWrites -= count
+            batches[index].result.stored += count
+        }
+        for (number, failure) in replies.failed {
+            let id = number >> RunningIngest.indexBits
+            guard let index = batches.firstIndex(where: { $0.id == id }) else { continue }
+            batches[index].record(failure, ofDocument: Int(number - id << RunningIngest.indexBits))
+        }
+        pendingWrites -= replies.written.count + replies.failed.count
+        replies.written.removeAll(keepingCapacity: true)
+        replies.failed = []
+    }
+
+    /// Starts no further documents of the batches that meet a condition.
+    mutating func fail(with failure: Failure, where condition: (RunningIngest) -> Bool) {
+        for index in batches.indices
+        where batches[index].hasUnstartedDocuments && condition(batches[index]) {
+            batches[index].failure = failure
+        }
     }
 
     /// Removes and returns the batches that have nothing to start and no write in flight.
     mutating func takeFinished() -> [RunningIngest] {
-        let finished = batches.filter { !$0.hasUnstartedDocuments && $0.pendingWrites == 0 }
+        let finished = batches.filter(\.isFinished)
         guard !finished.isEmpty else { return [] }
-        batches.removeAll { !$0.hasUnstartedDocuments && $0.pendingWrites == 0 }
+        batches.removeAll(where: \.isFinished)
         for run in finished { bytes -= run.batch.documents.size }
         return finished
     }

@@ -60,53 +60,27 @@ extension Node {
     /// Starts one slice of documents, and replies to the batches that are finished.
     mutating func advanceIngest() {
         guard !ingest.batches.isEmpty else { return }
-        countIngestReplies()
-        for run in ingest.batches
-        where run.hasUnstartedDocuments && run.deadline <= context.now.instant {
-            run.failure = Failure(.timedOut, "timed out waiting for earlier writes")
-        }
+        ingest.count(&context.replies.ingest)
+        let now = context.now.instant
+        ingest.fail(with: Self.ingestTimeout) { $0.deadline <= now }
         var slice = (count: IngestQueue.sliceCount, size: IngestQueue.sliceSize)
-        while slice.count > 0, slice.size > 0, canStartDocument, let run = ingest.current {
-            startDocuments(of: run, &slice)
+        while slice.count > 0, slice.size > 0, canStartDocument, let index = ingest.current {
+            var run = ingest.batches[index]
+            startDocuments(of: &run, &slice)
+            ingest.batches[index] = run
         }
         dispatchEvents()
-        countIngestReplies()
+        ingest.count(&context.replies.ingest)
         for run in ingest.takeFinished() { finish(run) }
     }
 
     /// Starts no further documents for a connection that has closed.
     mutating func cancelIngest(of session: UInt64) {
-        for run in ingest.batches where run.request.session == session && run.hasUnstartedDocuments
-        {
-            run.failure = Failure(.cancelled, "the connection was closed")
-        }
+        ingest.fail(with: Self.ingestCancelled) { $0.request.session == session }
     }
 
-    private mutating func countIngestReplies() {
-        // Replies mostly come in runs that belong to one batch.
-        var run: RunningIngest?
-        for number in context.replies.ingest.written {
-            if run?.id != number >> RunningIngest.indexBits { run = ingest.batch(ofWrite: number) }
-            run?.pendingWrites -= 1
-            run?.result.stored += 1
-        }
-        for (number, failure) in context.replies.ingest.failed {
-            guard let run = ingest.batch(ofWrite: number) else { continue }
-            run.pendingWrites -= 1
-            guard failure.code == .tooLarge || failure.code == .badRequest else {
-                run.failure = run.failure ?? failure
-                continue
-            }
-            let index = Int(number & (1 << RunningIngest.indexBits - 1))
-            let line = run.batch.documents.entries[index].line
-            run.result.reject(
-                IngestError(line: line, code: failure.code.rawValue, reason: failure.cause))
-        }
-        ingest.pendingWrites -=
-            context.replies.ingest.written.count + context.replies.ingest.failed.count
-        context.replies.ingest.written.removeAll(keepingCapacity: true)
-        context.replies.ingest.failed = []
-    }
+    private static let ingestTimeout = Failure(.timedOut, "timed out waiting for earlier writes")
+    private static let ingestCancelled = Failure(.cancelled, "the connection was closed")
 
     private mutating func finish(_ run: RunningIngest) {
         guard let failure = run.failure else {

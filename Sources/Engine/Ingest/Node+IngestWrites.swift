@@ -14,7 +14,9 @@ extension Node {
     }
 
     /// Starts documents until the batch or the slice ends, or the node has no capacity.
-    mutating func startDocuments(of run: RunningIngest, _ slice: inout (count: Int, size: Int)) {
+    mutating func startDocuments(
+        of run: inout RunningIngest, _ slice: inout (count: Int, size: Int)
+    ) {
         let batch = run.batch
         var scanner = DocumentScanner(batch)
         let expiry: WallTime? =
@@ -29,14 +31,14 @@ extension Node {
                 let document = UnsafeRawBufferPointer(rebasing: bytes[entry.range])
                 do throws(IngestError) {
                     if batch.acceptsRecords, ExportRecord.isRecord(document) {
-                        try start(record: document, line: entry.line, of: run, expiry: expiry)
+                        try start(record: document, line: entry.line, of: &run, expiry: expiry)
                     } else {
                         try scanner.scan(entry)
                         try scanner.key.withUnsafeBytes { key in
                             Result { () throws(IngestError) in
                                 let write = DocumentWrite(
                                     key: key, value: document, expiry: expiry, range: entry.range)
-                                try start(write, line: entry.line, of: run)
+                                try start(write, line: entry.line, of: &run)
                             }
                         }.get()
                     }
@@ -44,14 +46,14 @@ extension Node {
                     run.result.reject(error)
                 }
                 run.next += 1
-                slice = (slice.count - 1, slice.size - document.count)
+                slice = (slice.count - 1, slice.size - document.count - scanner.key.count)
             }
         }
-        if run.next == batch.documents.count, run.failure == nil { startDeferredWrites(of: run) }
+        if run.next == batch.documents.count, run.failure == nil { startDeferredWrites(of: &run) }
     }
 
     private mutating func start(
-        record line: UnsafeRawBufferPointer, line number: Int, of run: RunningIngest,
+        record line: UnsafeRawBufferPointer, line number: Int, of run: inout RunningIngest,
         expiry: WallTime?
     ) throws(IngestError) {
         let record: ExportRecord
@@ -66,34 +68,34 @@ extension Node {
                     let write = DocumentWrite(
                         key: key, value: value, contentType: record.contentType,
                         expiry: expiry ?? record.expiry)
-                    try start(write, line: number, of: run)
+                    try start(write, line: number, of: &run)
                 }
             }
         }.get()
     }
 
     /// Checks a write against the caller's permissions and the prefix rules, and starts it.
-    private mutating func start(_ write: DocumentWrite, line: Int, of run: RunningIngest)
+    private mutating func start(_ write: DocumentWrite, line: Int, of run: inout RunningIngest)
         throws(IngestError)
     {
         if let reason = Key.validationError(write.key) {
             throw IngestError(line: line, code: IngestError.invalidKey, reason: reason)
         }
-        guard run.batch.scope?.contains(write.key.bytes) ?? true else {
+        if let scope = run.batch.scope, !scope.contains(write.key.bytes) {
             let reason = "no permission to write the key \(Key(Array(write.key)))"
             throw IngestError(line: line, code: IngestError.permissionDenied, reason: reason)
         }
-        guard !context.prefixRules.isEmpty else { return try submit(write, line: line, of: run) }
+        guard !context.prefixRules.isEmpty else { return try submit(write, line: line, of: &run) }
         var write = write
         if write.expiry == nil, let ttl = context.prefixRules.ttl(for: write.key) {
             write.expiry = context.now.wall + ttl
         }
         guard let normalized = try applySchema(to: write, line: line, of: run) else {
-            return try submit(write, line: line, of: run)
+            return try submit(write, line: line, of: &run)
         }
         try normalized.withUnsafeBytes { value in
             write.value = value
-            return Result { () throws(IngestError) in try submit(write, line: line, of: run) }
+            return Result { () throws(IngestError) in try submit(write, line: line, of: &run) }
         }.get()
     }
 
@@ -114,7 +116,7 @@ extension Node {
         }
     }
 
-    private mutating func submit(_ write: DocumentWrite, line: Int, of run: RunningIngest)
+    private mutating func submit(_ write: DocumentWrite, line: Int, of run: inout RunningIngest)
         throws(IngestError)
     {
         if let failure = context.sizeFailure(ofValue: write.value.count) {
@@ -154,7 +156,7 @@ extension Node {
         dispatchEvents()
     }
 
-    private mutating func startDeferredWrites(of run: RunningIngest) {
+    private mutating func startDeferredWrites(of run: inout RunningIngest) {
         let deferred = run.deferred.values.sorted { $0.index < $1.index }
         run.deferred = [:]
         run.pendingWrites += deferred.count

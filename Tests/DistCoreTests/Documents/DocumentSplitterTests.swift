@@ -94,6 +94,33 @@ struct DocumentSplitterTests {
         }
     }
 
+    @Test("the fast path accepts only what the general path accepts, and finds the same key")
+    func pathsAgree() {
+        let samples = [
+            #"{"a":[1,-2.5e+3,{"b":null,"id":[]},{}],"id":"k","c":"x\"\u00e9\\ long text"}"#,
+            #"{ "id" : -10 , "t" : [ true , false , [ 0 ] ] }"#,
+        ]
+        let alphabet = Array("{}[]\":,\\ \t\0ue.-01".utf8)
+        var (generator, accepted) = (SeededGenerator(seed: 1), 0)
+        for round in 0..<10_000 {
+            var text = Array(samples[round % 2].utf8)
+            for _ in 0..<round % 3 {
+                let start = Int.random(in: text.indices, using: &generator)
+                let end = start + Int.random(in: 0...1, using: &generator)
+                let inserted = Int.random(in: 0...1, using: &generator)
+                text[start..<end] = alphabet.shuffled(using: &generator).prefix(inserted)
+            }
+            var batch = IngestBatch(prefix: [], keys: .field(Array("id".utf8)))
+            batch.documents.append(text, line: 1, ordinal: 0)
+            var (fast, general) = (DocumentScanner(batch), DocumentScanner(batch))
+            guard fast.scanOnFastPath(text.indices) else { continue }
+            accepted += 1
+            let isValid = (try? general.scanOnGeneralPath(batch.documents.entries[0])) != nil
+            #expect(isValid && general.key == fast.key, "\(String(decoding: text, as: UTF8.self))")
+        }
+        #expect((4000..<9000).contains(accepted))
+    }
+
     @Test("a result keeps the errors of the lowest lines, and shortens their reasons")
     func boundedErrors() {
         var result = IngestResult()
