@@ -115,6 +115,7 @@ final class RPCTarget: FuzzTarget {
             .grepCancel(stream: 1), .topology, .members, .explain(key), .settings, .keyring(.list),
             .health, .topologyChange(.leave(["n3"])), .topologyReport(after: .join),
             .topologyChange(.set(name: "replicas", value: "2")), .stopCheck(["n2"]),
+            .job(.list), .job(.create(.grep(GrepJob(GrepQuery("a"), .delete)), id: "j")),
             .access(.list), .access(.setUser(name: "u", rules: ["on", "~a*"], mustBeNew: false)),
             .access(.createToken(rules: ["+get"], lifetime: .seconds(1), comment: "c")),
         ]

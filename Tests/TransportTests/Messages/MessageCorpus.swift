@@ -27,6 +27,23 @@ enum MessageCorpus {
         HandshakeRejection.unsupportedProtocol(ours: 1...2, theirs: 3...4),
     ]
 
+    private static let jobs: [Job] = {
+        var owner = JobOwner(name: "ann", generation: 3)
+        owner.writeScope = KeyScope([.init(pattern: KeyPattern(prefix: [1]), databases: .all)])
+        let work = GrepJob(GrepQuery("a"), .expire(.seconds(1)), cutoff: version.clock)
+        let file = ImportJob(name: "f", size: 15, fingerprint: "x", partSize: 10)
+        return [JobSpecification.grep(work), .importFile(file)].map {
+            var job = Job(id: "j", $0, owner: owner, now: WallTime(milliseconds: 5))
+            _ = job.claim(by: "n1", token: lease.token, now: job.createdAt)
+            _ = job.record(progress, .release, under: lease, now: job.createdAt)
+            return job
+        }
+    }()
+    private static let lease = JobLease(job: "j", part: 0, token: .max)
+    private static let progress = JobProgress(
+        cursor: 4, counts: JobCounts(applied: 1, skipped: 2, rejected: 3, lines: 4),
+        errors: [JobError(code: "c", message: "m")])
+
     static let requests: [Request] = [
         .get("k", nil), .get(Key([0, 255]), .one), .get("k", .quorum),
         .get("k", .all, atLeast: Version(clock: HybridTimestamp(rawValue: 9), origin: 8)),
@@ -51,6 +68,9 @@ enum MessageCorpus {
         .topologyChange(.set(name: "replicas", value: "5")), .topologyReport(after: nil),
         .topologyReport(after: .remove([], force: false)), .stopCheck(["n1"]),
         .ingest(IngestBatch(prefix: [], keys: .generated(stem: [0x61]))), .ingest(ingestBatch),
+        .job(.create(jobs[0].specification, id: nil)), .job(.list), .job(.show("j")),
+        .job(.create(jobs[1].specification, id: "j", restarts: true)), .job(.cancel("j")),
+        .job(.claim("j", worker: "w")), .job(.report(lease, progress, .complete)), .job(.cutoff),
         .chaos(.show), .chaos(.heal(peer: nil)), .chaos(.heal(peer: "n2")),
         .chaos(.set(.none, peer: nil, .incoming, duration: nil)),
         .chaos(.set(faults, peer: "n2", .both, duration: .milliseconds(1500))),
@@ -115,6 +135,7 @@ enum MessageCorpus {
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .topologyReport(topologyReport), .stopCheck(reasons: []), .stopCheck(reasons: ["no"]),
             .ingested(IngestResult(stored: 2, rejected: 1, errors: [ingestError])),
+            .job(JobReport(jobs: jobs, lease: lease, time: WallTime(milliseconds: 6))),
             .chaos(ChaosReport()), .chaos(chaos),
             .settings([SettingReport(name: "replicas", value: "3", origin: "flag --replicas")]),
         ] + failures.map(Response.failure)

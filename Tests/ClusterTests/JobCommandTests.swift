@@ -1,0 +1,48 @@
+import Foundation
+import GrepvineClient
+import Testing
+
+extension ClusterTests {
+    @Suite("Deleting and expiring by pattern from the command line")
+    struct JobCommands {
+        @Test("grep counts, refuses without confirmation, and changes the matches as a job")
+        func deleteAndExpire() async throws {
+            try await ProcessCluster.run(3) { cluster in
+                func tool(_ line: String, at index: Int = 0, exits code: Int32 = 0) async throws
+                    -> String
+                {
+                    let arguments = "\(line) --server \(cluster.plans[index].address)"
+                    let result = try await ServerProcess.run(
+                        ServerProcess.binary, arguments.split(separator: " ").map(String.init),
+                        within: .seconds(60))
+                    try #require(result.code == code, "\(line): \(result.output)")
+                    return result.output
+                }
+                try await withClient(cluster.proxy(0)) { client in
+                    for index in 0..<100 {
+                        try await client.set("key\(index)", index < 60 ? "needle" : "hay")
+                    }
+                }
+                // A new cluster keeps system records once it has its first settings.
+                _ = try await tool("config set replicas 3")
+                #expect(try await tool("grep needle --delete", exits: 2).contains("--yes"))
+                for flag in ["--limit 1", "-c", "--files", "--expire 1h", "--consistency one"] {
+                    _ = try await tool("grep needle --delete --yes \(flag)", exits: 2)
+                }
+                #expect(try await tool("grep needle --delete --dry-run").hasPrefix("60 documents"))
+                let done = try await tool("grep needle --delete --yes")
+                #expect(done.contains("completed: 60 of 60 documents deleted"))
+                _ = try await tool("grep needle --consistency quorum", at: 1, exits: 1)
+
+                let started = try await tool("grep hay --expire 1h --yes --no-wait")
+                let id = try #require(started.split(separator: "\n").last)
+                cluster.kill9(0)
+                #expect(try await tool("jobs wait \(id)", at: 1).contains("completed"))
+                #expect(try await tool("ttl key99", at: 1).hasPrefix("35"))
+                #expect(try await tool("jobs --json", at: 2).split(separator: "\n").count == 2)
+                _ = try await tool("jobs cancel \(id)", at: 2, exits: 1)
+                _ = try await tool("jobs show unknown", at: 2, exits: 2)
+            }
+        }
+    }
+}

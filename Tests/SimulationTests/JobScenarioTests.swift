@@ -1,0 +1,131 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineSimulation
+
+@Suite("A job that deletes by pattern in a simulated cluster")
+struct JobScenarioTests {
+    /// Plans with data directories, at least three founders, a spare machine and enough memory.
+    private static let seeds = Array(
+        (UInt64(0)...).lazy.filter {
+            let plan = SimulationPlan(seed: $0, revision: 4)
+            return plan.isPersistent && plan.nodes >= 3 && plan.machineCount > plan.nodes
+                && (plan.evictingMemory ?? plan.fullMemory ?? plan.spillingMemory) == nil
+        }.prefix(4))
+
+    @Test(
+        "it removes all that matched and nothing newer, across a full restart, a crash and a join",
+        arguments: seeds)
+    func deletion(seed: UInt64) throws {
+        let scenario = try JobScenario(seed: seed)
+        let simulator = scenario.simulator
+        let keys = (0..<300).map { Key("doc\($0)") }
+        try scenario.write(keys[..<250], "needle")
+        try scenario.write(keys[250...], "hay")
+        try scenario.createJob()
+        try scenario.write(keys[..<20], "needle again")
+
+        try scenario.wait("a part is done") { scenario.job?.doneParts ?? 0 > 0 }
+        for machine in simulator.machinesInService { simulator.crash(machine.index) }
+        try #require(scenario.nodes.isEmpty)
+        for machine in simulator.machinesInService { simulator.start(machine.index) }
+
+        let victim = try scenario.crashWorkerDuringPaxos()
+        simulator.run(until: simulator.now + 3 * Simulator.second)
+        #expect(scenario.nodes.contains { $0.node.metrics.abandonedPromises > 0 })
+        simulator.start(victim)
+        simulator.clusterOperator.steps = [.join(1)]
+        simulator.operate()
+
+        try scenario.wait("the job ends", step: 10_000_000) { scenario.job?.isFinished == true }
+        try scenario.wait("the node joins", step: 100_000_000) {
+            simulator.clusterOperator.steps.isEmpty
+        }
+        let job = try #require(scenario.job)
+        #expect(job.state == .completed && job.repeatedParts > 0)
+        #expect((100...250).contains(job.counts.applied))
+        let expected = Array(keys[..<20]) + Array(keys[250...])
+        #expect(keys.filter(scenario.exists) == expected)
+    }
+}
+
+/// A simulated cluster without random faults, whose clocks differ by up to 200 ms.
+private final class JobScenario {
+    let simulator: Simulator
+
+    init(seed: UInt64) throws {
+        simulator = Simulator(SimulationPlan(seed: seed, revision: 4), options: SimulationOptions())
+        simulator.areFaultsEnabled = false
+        for machine in simulator.machines {
+            machine.setClock(ahead: .milliseconds(machine.index % 3 * 100))
+        }
+        for machine in simulator.machinesInService { simulator.start(machine.index) }
+        try wait("the cluster forms", step: 100_000_000) {
+            simulator.quiescenceBlocker() == nil
+                && nodes.allSatisfy { $0.node.topology?.settings.version ?? 0 > 0 }
+        }
+    }
+
+    var nodes: [SimulatedProcess] { simulator.machines.compactMap(\.process) }
+
+    var job: Job? {
+        let record = newest(SystemRecordRequest.read(name: Job.recordName("j")).key)
+        return record?.value.withUnsafeBytes { try? Job(decoding: $0) }
+    }
+
+    func exists(_ key: Key) -> Bool { newest(key)?.isLive(at: simulator.wall) ?? false }
+
+    func write(_ keys: ArraySlice<Key>, _ text: String) throws {
+        let first = simulator.calls.count
+        for (index, key) in keys.enumerated() {
+            simulator.call(
+                .init(.set(value: Array(text.utf8), expiry: nil), key, .quorum), of: 0,
+                at: simulator.machines[index % 3])
+        }
+        try wait("the writes end") { simulator.calls[first...].allSatisfy(\.isOver) }
+    }
+
+    func createJob() throws {
+        simulator.drive(0) { node, moment in
+            node.now = moment
+            let id = RequestID(session: SimulatedOperator.session, number: 1)
+            let caller = node.openCaller(ConnectionOrigin(address: "test"), session: id.session)
+            let work = GrepJob(GrepQuery("needle"), .delete)
+            node.submit(.create(.grep(work), id: "j"), by: caller, id)
+        }
+        try wait("the job exists") { job != nil }
+    }
+
+    /// Crashes a node while a peer holds a promise for one of the node's own deletions, so that the
+    /// document is rewritten. Returns the index of its machine.
+    func crashWorkerDuringPaxos() throws -> Int {
+        func isPreparing(_ machine: SimulatedMachine) -> Bool {
+            guard let process = machine.process else { return false }
+            return process.node.atomicCommands.queues.contains { key, queue in
+                guard let round = queue.round, round.ballot != nil, round.replies.isEmpty,
+                    case .client = round.batch[0].requester
+                else { return false }
+                return key.bytes.starts(with: "doc".utf8)
+            }
+        }
+        try wait("a worker prepares") { simulator.machines.contains(where: isPreparing) }
+        let victim = try #require(simulator.machines.firstIndex(where: isPreparing))
+        simulator.crash(victim)
+        return victim
+    }
+
+    /// - Parameter step: The simulated time between two checks, in nanoseconds.
+    func wait(_ goal: String, step: Int64 = 200_000, _ condition: () -> Bool) throws {
+        let end = simulator.now + 90 * Simulator.second
+        while !condition(), simulator.now < end { simulator.run(until: simulator.now + step) }
+        try #require(condition(), "timed out waiting until \(goal)")
+    }
+
+    private func newest(_ key: Key) -> Record? {
+        nodes.filter { $0.node.context.isOwner(of: Partition(of: key)) }
+            .compactMap { $0.node.store.find(key)?.record }.max { $0.version < $1.version }
+    }
+}
