@@ -35,7 +35,8 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
 	upgrade-test bench bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
-	bench-rebalance rebalance-test security-test http-test bench-security grep-parity clean
+	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
+	jobs-test clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -101,6 +102,10 @@ http-test: release ## check the HTTP API with real programs; ONLY=NAME selects o
 	python3 -m venv .build/http-venv
 	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5 sccache==0.16.0
 	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/http-venv/bin/python -B Scripts/http-test $(ONLY)
+
+jobs-test: release ## check deletion by pattern and import under failures; DOCUMENTS=N MEGABYTES=N
+	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/jobs-test.py --documents $(or $(DOCUMENTS),1000000)
+	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/import-test.py --megabytes $(or $(MEGABYTES),1000)
 
 check: lint test sim ## run the CI checks: lint, test and sim
 
