@@ -73,6 +73,9 @@ struct JobTests {
         let isHeld = job.record(progress, .checkpoint, under: lease, now: Self.at(2))
         let next = job.claim(by: "b", token: 2, now: Self.at(99))
         #expect(!isHeld && next == nil && job.state == .cancelled && job.counts.applied == 3)
+        let last = JobProgress(counts: JobCounts(applied: 4))
+        _ = job.record(last, .release, under: lease, now: Self.at(3))
+        #expect(job.counts.applied == 4)
     }
 
     @Test("failed attempts are delayed, and end the job when they make no progress")

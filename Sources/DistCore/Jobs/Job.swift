@@ -92,7 +92,7 @@ package struct Job: Hashable, Sendable {
 
     /// Records a worker's report. Returns whether the worker still holds the part: a report changes
     /// nothing once the part has been claimed again, released or completed. After the job has
-    /// ended, a last report still adds its counts.
+    /// ended, reports still update the counts.
     package mutating func record(
         _ progress: JobProgress, _ transition: Transition, under lease: JobLease, now: WallTime
     ) -> Bool {
@@ -107,12 +107,12 @@ package struct Job: Hashable, Sendable {
         (part.cursor, part.counts) = (cursor, progress.counts)
         for error in progress.errors { add(error, of: part.worker) }
         switch transition {
-        case .checkpoint where !isFinished: part.availableAt = now + Self.leaseDuration
+        case .checkpoint: part.availableAt = now + Self.leaseDuration
         case .complete: (part.state, part.cursor) = (.done, part.range.upperBound)
         case .release where !progress.errors.isEmpty:
             (part.state, part.availableAt) = (.waiting, now + Self.delay(after: part.failures))
             part.failures += 1
-        case .checkpoint, .release, .fail:
+        case .release, .fail:
             (part.state, part.availableAt) = (.waiting, WallTime(milliseconds: 0))
         }
         (parts[lease.part], updatedAt) = (part, now)
