@@ -66,7 +66,7 @@ struct FakeCluster {
         case .settings: .settings([SettingReport(name: "name", value: name, origin: "default")])
         case .ingest: .ingested(IngestResult())
         case .job, .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos, .health,
-            .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access:
+            .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord:
             .failure(Failure(.badRequest, "not here"))
         }
     }
