@@ -70,7 +70,9 @@ struct HTTPRoute: Sendable {
             }
             return (route, argument)
         }
+        // PROPFIND applies only to folders.
         let others = table.filter { $0.argument(in: request.path) != nil }
+            .filter { $0.method != "PROPFIND" || request.path.hasSuffix("/") }
         guard let path = others.first?.path else {
             var seen: Set<String> = []
             let paths = table.map(\.path).filter { seen.insert($0).inserted }
