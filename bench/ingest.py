@@ -132,7 +132,8 @@ def main():
     with tempfile.TemporaryDirectory(prefix="grepvine-ingest-") as directory:
         os.chdir(directory)
         os.sched_setaffinity(0, cores[:1])
-        with harness.Cluster() as nodes:
+        # The harness's short gossip timeouts do not suit nodes that saturate one core.
+        with harness.Cluster("--gossip-preset", "lan") as nodes:
             os.sched_setaffinity(0, cores[-1:])
             ratios = [compare(nodes, documents, n, options.rounds) for n in options.connections]
     print("a QUORUM grep right after the reply found every document")
