@@ -97,6 +97,9 @@ struct JobWorkerTests {
 
     @Test("an incomplete search completes no part, and is reported as the node's error")
     func incompleteSearch() throws {
+        // The limit is checked between slices of a scan, so one partition needs several.
+        let hay = String(repeating: "hay\n", count: 10_000)
+        for index in 0..<40 { try set(Key("{a}\(index)"), hay) }
         node.test.node.context.configuration.limits.maxSearchBytes = 1
         _ = try report(creation())
         var rounds = 0

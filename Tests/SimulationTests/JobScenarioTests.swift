@@ -82,7 +82,7 @@ private final class JobScenario {
         let first = simulator.calls.count
         for (index, key) in keys.enumerated() {
             simulator.call(
-                .init(.set(value: Array(text.utf8), expiry: nil), key, .quorum), of: 0,
+                .init(.set(value: Array("\(text) \(key)".utf8), expiry: nil), key, .quorum), of: 0,
                 at: simulator.machines[index % 3])
         }
         try wait("the writes end") { simulator.calls[first...].allSatisfy(\.isOver) }
