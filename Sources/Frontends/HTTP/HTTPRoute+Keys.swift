@@ -99,8 +99,8 @@ private enum KeySchemas {
 
     static let common: [OpenAPIParameter] = [
         .path(
-            "key", .string(length: 1...Key.maxLength),
-            "The key. It may contain slashes, and percent escapes for any byte."),
+            "key", OpenAPISchema.string.with("minLength", .number(1)),
+            "The key, with slashes or percent escapes. The request head limits its length."),
         consistency(Consistency.allCases.map(\.rawValue)),
         .header("If-Match", tags, "The key must have one of these versions, or any for *."),
         .header("If-None-Match", tags, "The key must have none of these versions, or none for *."),
