@@ -66,7 +66,8 @@ extension ClusterTests {
                 let healthy = try cluster.http(1, "/v1/status").body
                 #expect(healthy.ranges(of: #""keys":0"#).count == 3)
                 cluster.pause(2)
-                let (status, body) = try cluster.http(0, "/v1/status")
+                let (status, body) = try ProcessCluster.http(
+                    port: cluster.plans[0].httpPort, "/v1/status", timeout: .seconds(15))
                 #expect(status == 200 && body.hasPrefix(#"{"healthy":false"#))
                 #expect(body.contains("n3 ") && body.ranges(of: #""keys":0"#).count == 2)
             }

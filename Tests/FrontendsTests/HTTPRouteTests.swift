@@ -27,7 +27,11 @@ struct HTTPRouteTests {
             for method in OpenAPIDocument.methods {
                 let target = path.replacing(/\{\w+\}/, with: "0123456789abcdef")
                 let http = TestHTTPClient(test)
-                let reply = http.send("\(method) \(target) HTTP/1.1\r\nHost: a\r\n\r\n")
+                var reply = http.send("\(method) \(target) HTTP/1.1\r\nHost: a\r\n\r\n")
+                for _ in 0..<200 where reply.isEmpty {
+                    test.advance(.milliseconds(10))
+                    reply = http.send("")
+                }
                 http.close()
                 let status = TestHTTPResponse(reply).status
                 let responses = Self.members(Self.members(item)[method.lowercased()])["responses"]
