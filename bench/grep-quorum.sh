@@ -55,9 +55,14 @@ write old old
 expect old "$documents"
 compare "replicas agree" old
 
-for peer in n0 n1; do "$grepvine" chaos partition --peer "$peer" --server "$(address 2)" >&2; done
+"$grepvine" chaos partition --peer n0 --server "$(address 2)" >/dev/null
 write new gone
-"$grepvine" chaos heal --peer n1 --server "$(address 2)" >&2
 expect old 0
 expect new $(((documents + 1) / 2))
 compare "one replica is behind" 'old|new'
+
+printf '\n== confirmations on the coordinator\n'
+exec 3<>"/dev/tcp/127.0.0.1/$((base + 7))"
+printf 'GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n' >&3
+grep -E '^grepvine_grep_(confirmations|disputed_hits|superseded_hits)_total [1-9]' <&3 ||
+    { echo "no hit was disputed, so the replica was not behind or not searched" >&2; exit 1; }

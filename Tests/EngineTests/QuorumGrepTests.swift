@@ -136,12 +136,11 @@ struct QuorumGrepTests {
     func collection() {
         let test = QuorumGrepCluster { $0.limits.chunkSize = 64 }
         let elements = (0..<40).map { "element \($0)" }
-        test.cluster.isolated = [1]
         let reply = test.cluster.call([["RPUSH", "list"] + elements + ["needle"]]).reply
         #expect(reply == ":41\r\n")
-        test.cluster.isolated = []
+        #expect(test.cluster.nodes[2].change { $0.replica.drop(Partition(of: "list")) } > 1)
         #expect(test.grep().lines == ["needle"])
-        test.store("list", nil, 500, on: [0, 1])
+        test.store("list", nil, 500, on: [0, 2])
         let result = test.grep()
         #expect(result.isComplete && result.hits.isEmpty)
     }
