@@ -97,12 +97,25 @@ def part_size(size):
     return ["--part-size", str(min(16 << 20, max(1024, size // 32)))]
 
 
-def wait_for_progress(node, count=1):
-    def has_progressed():
-        jobs = map(json.loads, node.tool("jobs", "--json")[1].splitlines())
-        return any(job["state"] == "running" and job["applied"] >= count for job in jobs)
+def running_jobs(node):
+    jobs = map(json.loads, node.tool("jobs", "--json")[1].splitlines())
+    return [job for job in jobs if job["state"] == "running"]
 
-    wait_until(f"{count} documents are imported", has_progressed, TIMEOUT // 4)
+
+def wait_for_progress(node, count=1):
+    wait_until(f"{count} documents are imported",
+               lambda: any(job["applied"] >= count for job in running_jobs(node)), TIMEOUT // 4)
+
+
+def suspend_with_part(importer, node):
+    def holds_part():
+        importer.process.send_signal(signal.SIGSTOP)
+        if any(worker["active"] for job in running_jobs(node) for worker in job["workers"]):
+            return True
+        importer.process.send_signal(signal.SIGCONT)
+        return False
+
+    wait_until("the importer holds a part", holds_part)
 
 
 def resume(nodes, size):
@@ -126,12 +139,11 @@ def share(nodes, size):
     command = ["shared.ndjson", "--key", "id", *part_size(size)]
 
     first = Importer(nodes[0], *command, "--prefix", "held/")
-    wait_for_progress(nodes[0])
-    first.process.send_signal(signal.SIGSTOP)
+    suspend_with_part(first, nodes[0])
     second = Importer(nodes[1], *command, "--prefix", "held/").wait()
     first.process.send_signal(signal.SIGCONT)
     check(second.has_stored(count) and first.wait().has_stored(count),
-          f"an importer finishes the work of a suspended one: {second.report}", first.report)
+          f"an importer takes over the part of a suspended one: {second.report}", first.report)
 
     exporter = start(nodes[0], "export", "--prefix", "held/")
     copy = Importer(nodes[1], "-", "--prefix", "copy/", stdin=exporter.stdout).wait()

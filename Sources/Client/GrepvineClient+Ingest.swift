@@ -4,8 +4,8 @@ extension Client {
     /// Stores a batch of documents through the node at `address`, or any node if it is nil. After
     /// a failure some documents may be stored, and the batch can be sent again.
     package func ingest(
-        _ batch: IngestBatch, at address: Address? = nil
+        _ batch: IngestBatch, at address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> IngestResult {
-        try await sendVersion8(.ingest(batch), at: address, timeout: nil)
+        try await sendVersion8(.ingest(batch), at: address, timeout: timeout)
     }
 }

@@ -61,6 +61,28 @@ struct ImportExportTests {
         #expect(await node.run("keys", "--count").output == "295\n")
     }
 
+    @Test("a sender starts with one batch in flight, and allows more only after prompt replies")
+    func window() async throws {
+        let options = try ImportOptions(ToolRun.values("import", []).values)
+        var splitter = DocumentSplitter(maxDocumentSize: 100)
+        splitter.append(Array("{}".utf8))
+        splitter.finish()
+        let lines = splitter.nextBatch()
+        let batch = ImportBatch(try #require(lines), options)
+        for (timeout, expected) in [(Duration.seconds(600), 2), (.nanoseconds(1), 1)] {
+            var configuration = ClientConfiguration(seeds: [node.server.address])
+            configuration.timeout = timeout
+            try await withClient(configuration) { client in
+                let sender = BatchSender(
+                    client: client, nodes: configuration.seeds,
+                    template: options.emptyBatch(stem: []), retries: RetryPolicy(limit: .zero))
+                #expect(sender.window == 1)
+                for _ in 0..<3 { _ = try? await sender.send(batch) }
+                #expect(sender.window == expected)
+            }
+        }
+    }
+
     @Test("the last line with a key wins, across batches and parts")
     func duplicates() async throws {
         let path = try lines(9000) { #"{"id":\#($0 % 2),"n":\#($0)}"# }

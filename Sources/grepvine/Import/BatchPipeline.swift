@@ -22,14 +22,15 @@ struct BatchPipeline {
     /// The most input in flight, which only a single batch can exceed.
     private static let maxBytes = 8 << 20
 
-    private let window: Int
+    /// The maximum number of batches in flight.
+    var window: Int
     private let send: Send
     private var pending: [Pending] = []
     private var offset: Int
     private var line: Int
 
     /// - Parameters:
-    ///   - window: The maximum number of batches in flight.
+    ///   - window: The initial window.
     ///   - offset: The position of the first batch in the input.
     ///   - line: The number of its first line.
     init(window: Int, offset: Int, line: Int, send: @escaping Send) {

@@ -17,6 +17,7 @@ final class BatchSender: @unchecked Sendable {
     private let nodes: [Address]
     private let lock = Lock()
     private var turn = 0
+    private var currentWindow = 1
     private var avoidedUntil: [Address: Instant] = [:]
 
     /// - Parameter template: A batch without documents, which has the options of the import.
@@ -24,8 +25,9 @@ final class BatchSender: @unchecked Sendable {
         (self.client, self.nodes, self.template, self.retries) = (client, nodes, template, retries)
     }
 
-    /// The number of batches in flight that keeps every node busy.
-    var window: Int { min(16, max(2, 2 * nodes.count)) }
+    /// The number of batches to have in flight. It grows to two for each node while replies are
+    /// prompt, and is halved by a slow one, so that a busy cluster does not time out on all of them.
+    var window: Int { lock.withLock { currentWindow } }
 
     /// Stores a batch. After a failure, some of its lines may be stored.
     func send(_ batch: ImportBatch) async throws(Failure) -> IngestResult {
@@ -42,15 +44,27 @@ final class BatchSender: @unchecked Sendable {
     private func ingest(_ documents: DocumentBuffer) async throws(Failure) -> IngestResult {
         var batch = template
         batch.documents = documents
+        var timeout = client.configuration.timeout
+        let maxTimeout = timeout * 8
         return try await retries.run { () throws(Failure) in
-            let node = nextNode()
+            let (node, start) = (nextNode(), SystemClock.instant())
+            defer { adjustWindow(latency: SystemClock.instant() - start) }
             do throws(Failure) {
-                return try await client.ingest(batch, at: node)
+                return try await client.ingest(batch, at: node, timeout: timeout)
             } catch {
+                if error.code == .timedOut { timeout = min(timeout * 2, maxTimeout) }
                 let end = SystemClock.instant() + Self.avoidance
                 if let node { lock.withLock { avoidedUntil[node] = end } }
                 throw error
             }
+        }
+    }
+
+    private func adjustWindow(latency: Duration) {
+        let isPrompt = latency < client.configuration.timeout / 5
+        lock.withLock {
+            let wanted = isPrompt ? currentWindow + 1 : currentWindow / 2
+            currentWindow = max(1, min(wanted, 2 * nodes.count, 16))
         }
     }
 

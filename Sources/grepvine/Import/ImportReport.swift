@@ -35,7 +35,7 @@ final class ImportReport {
     }
 
     /// Counts the result of a batch and prints its rejected lines.
-    func add(_ result: IngestResult, lines: Range<Int>) {
+    func add(_ result: IngestResult) {
         own.applied += result.stored
         own.rejected += result.rejected
         for error in result.errors {
@@ -47,9 +47,8 @@ final class ImportReport {
             printRejection("\(name):\(error.line): \(error.code): \(error.reason)")
         }
         guard result.rejected > result.errors.count, let last = result.errors.last else { return }
-        printRejection(
-            "\(name): \(result.rejected - result.errors.count) more of the lines \(last.line + 1)"
-                + " to \(max(last.line + 1, lines.upperBound)) were rejected")
+        let count = result.rejected - result.errors.count
+        printRejection("\(name): \(count) more rejected in the batch with line \(last.line)")
     }
 
     func takeErrors() -> [JobError] {

@@ -69,6 +69,7 @@ final class ImportRun {
         _ lines: DocumentSplitter.Batch, to pipeline: inout BatchPipeline
     ) async throws(Failure) {
         let (batch, end) = (ImportBatch(lines, options), Int(lines.endOffset))
+        pipeline.window = sender.window
         while pipeline.mustWait(batch, endOffset: end), let done = try await pipeline.next() {
             record(done)
         }
@@ -84,6 +85,6 @@ final class ImportRun {
         position.counts.applied += done.result.stored
         position.counts.rejected += done.result.rejected
         position.counts.lines += done.lines.count
-        report.add(done.result, lines: done.lines)
+        report.add(done.result)
     }
 }
