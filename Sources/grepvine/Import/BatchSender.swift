@@ -26,7 +26,7 @@ final class BatchSender: @unchecked Sendable {
     }
 
     /// The number of batches to have in flight. It grows to two for each node while replies are
-    /// prompt, and is halved by a slow one, so that a busy cluster does not time out on all of them.
+    /// prompt, and is halved by a slow one, so that they do not all time out in a queue.
     var window: Int { lock.withLock { currentWindow } }
 
     /// Stores a batch. After a failure, some of its lines may be stored.
