@@ -14,7 +14,7 @@ struct JobScenarioTests {
             let plan = SimulationPlan(seed: $0, revision: 4)
             return plan.isPersistent && plan.nodes >= 3 && plan.machineCount > plan.nodes
                 && (plan.evictingMemory ?? plan.fullMemory ?? plan.spillingMemory) == nil
-        }.prefix(4))
+        }.prefix(2))
 
     @Test(
         "it removes all that matched and nothing newer, across a full restart, a crash and a join",

@@ -78,6 +78,9 @@ extension Command {
             UsageExample("jobs", "list the running and the recently finished jobs"),
             UsageExample("jobs --json", "print one JSON object for each job"),
         ],
+        "jobs list": [UsageExample("jobs list", "list the running and the recently finished jobs")],
+        "jobs show": [UsageExample("jobs show 5f3a9c01d2e4", "show the progress on each node")],
+        "jobs cancel": [UsageExample("jobs cancel 5f3a9c01d2e4", "stop a job")],
         "jobs wait": [
             UsageExample("jobs wait 5f3a9c01d2e4 --timeout 10m", "wait for at most ten minutes")
         ],
