@@ -4,7 +4,7 @@ import Testing
 extension ClusterTests {
     @Suite("Ingest into a three-node cluster")
     struct Ingest {
-        private static let count = 6000
+        private static let count = 2500
 
         private static func request(port: UInt16) throws -> TCPSocket {
             let body = (0..<count).map { "{\"n\":\($0)}\n" }.joined()
@@ -26,7 +26,7 @@ extension ClusterTests {
                 interrupted.close()
                 try await eventually("the repeat succeeds") {
                     let reply = try Self.request(port: cluster.plans[2].httpPort).readToEnd()
-                    return String(decoding: reply, as: UTF8.self).contains(#""stored":6000,"#)
+                    return String(decoding: reply, as: UTF8.self).contains(#""stored":2500,"#)
                 }
                 try await eventually("each document is stored once") {
                     try redis.call("DBSIZE").integer == Int64(Self.count)

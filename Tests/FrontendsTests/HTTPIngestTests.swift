@@ -94,6 +94,17 @@ struct HTTPIngestTests {
         #expect((1 << 20..<2 << 20).contains(held) && !fixture.clients[0].awaitsClient)
     }
 
+    @Test("fewer writes are in flight on the general path")
+    func generalPathWindow() {
+        let fixture = IngestFixture(owners: 3)
+        let body = IngestFixture.lines(0..<600)
+        fixture.clients[0].feed(IngestFixture.request("key=id&consistency=all", body))
+        fixture.nodes[0].advance(.milliseconds(5))
+        let pending = fixture.nodes[0].node.ingest.pendingWrites
+        #expect(pending == IngestQueue.maxPendingGeneralWrites)
+        #expect(fixture.response(of: 0).has(200, #""stored":600"#))
+    }
+
     @Test("the documents of a stream are stored before it ends")
     func slowStream() {
         let fixture = IngestFixture(TestNode())
@@ -156,7 +167,10 @@ struct HTTPIngestTests {
         guard case .ingested(let result) = try node.client(rules).call(.ingest(batch)) else {
             throw Failure(.badRequest, "no result")
         }
-        #expect(result.errors.map(\.code) == ["permission-denied"] && fixture.keyCount() == 1)
+        #expect(
+            result.errors.map(\.code) == ["permission-denied"] && fixture.stored("other/b") == nil)
+        #expect(try node.text(of: "other/a") == "needle theirs")
+        #expect(try node.text(of: "team/a") == #"{"id":"team/a"}"#)
     }
 
     @Test("the rule of a prefix validates documents, fills in defaults and sets the lifetime")

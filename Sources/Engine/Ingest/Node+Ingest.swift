@@ -54,7 +54,7 @@ extension Node {
     }
 
     var canStartDocument: Bool {
-        ingest.pendingWrites < IngestQueue.maxPendingWrites && canAcceptRequests
+        ingest.pendingWrites < ingest.window && canAcceptRequests
     }
 
     /// Starts one slice of documents, and replies to the batches that are finished.

@@ -151,7 +151,11 @@ extension Node {
                 || !writes.begin(
                     setting: write.key, hash, to: write.value, contentType: write.contentType,
                     expiry: write.expiry, level: level, id, &context)
-        else { return }
+        else {
+            ingest.window = IngestQueue.maxPendingWrites
+            return
+        }
+        ingest.window = IngestQueue.maxPendingGeneralWrites
         handleRequest(request(for: write, level), id, deadline: nil)
         dispatchEvents()
     }
