@@ -30,6 +30,9 @@ extension ClusterTests {
                 try stalled.write(Array(Self.body.prefix(3)))
                 #expect(try Self.rest(of: stalled).hasPrefix("HTTP/1.1 408 "))
                 #expect(try Self.rest(of: idle).hasSuffix("\r\n\r\nok\n"))
+                try await eventually("the log has the request with the client's address") {
+                    cluster.log(0).contains(/http-request.*request-timeout.*127\.0\.0\.1:/)
+                }
             }
         }
 

@@ -77,7 +77,9 @@ extension Server {
     }
 
     func httpSession(_ connection: Connection) -> ServerSession {
-        ServerSession(connection, http: HTTPSession(id: nextSessionID()), now: now.instant)
+        var session = HTTPSession(id: nextSessionID())
+        session.origin = ConnectionOrigin(address: connection.peer.description)
+        return ServerSession(connection, http: session, now: now.instant)
     }
 
     func handleReadiness(_ session: ServerSession, _ readiness: PollEvent) {
