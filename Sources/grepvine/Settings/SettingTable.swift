@@ -212,7 +212,8 @@ extension Setting {
             key: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("5s"), .connection,
             for: clientCommands.filter {
-                !(["grep", "await-sync", "jobs wait"] + keyListingCommands + rebalanceCommands).contains($0)
+                !(["grep", "await-sync", "jobs wait"] + keyListingCommands + rebalanceCommands)
+                    .contains($0)
             }
                 + ["config show"],
             "Timeout for each request."),
