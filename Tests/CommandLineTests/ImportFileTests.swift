@@ -133,6 +133,9 @@ struct ImportFileTests {
         #expect(try pipeline.mustWait(batch(#"{"id":9}"#), endOffset: 30))
         #expect(try await pipeline.next()?.endOffset == 10)
         #expect(try await pipeline.next()?.lines == 2..<3)
+        try pipeline.start(batch(#"{"id":1}"#), endOffset: 30, nextLine: 9000)
+        #expect(try pipeline.mustWait(batch(#"{"id":2}"#), endOffset: 40))
+        await pipeline.cancel()
     }
 
     @Test("the progress bar shows the job's share, and a rate without earlier work")

@@ -21,6 +21,9 @@ struct BatchPipeline {
 
     /// The most input in flight, which only a single batch can exceed.
     private static let maxBytes = 8 << 20
+    /// The number of lines in flight at which no further batch starts. Each is a pending write on a
+    /// node, so short lines would otherwise overload a slow cluster.
+    private static let maxLines = 8192
 
     /// The maximum number of batches in flight.
     var window: Int
@@ -41,6 +44,7 @@ struct BatchPipeline {
     func mustWait(_ batch: ImportBatch, endOffset: Int) -> Bool {
         guard let oldest = pending.first else { return false }
         return pending.count >= window || endOffset - oldest.bytes.lowerBound > Self.maxBytes
+            || line - oldest.lines.lowerBound >= Self.maxLines
             || pending.contains { !$0.keyHashes.isDisjoint(with: batch.keyHashes) }
     }
 
