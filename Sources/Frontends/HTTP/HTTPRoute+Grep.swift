@@ -11,8 +11,7 @@ extension HTTPRoute {
             parameters: [.query("pattern", .string, "A regular expression.", isRequired: true)]
                 + GrepOption.table.map { option in
                     .query(
-                        option.name,
-                        option.isRepeatable ? .array(of: option.schema) : option.schema,
+                        option.name, option.querySchema,
                         "The option \(option.name.uppercased()) of the GREP command.")
                 }, responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
         HTTPRoute(
@@ -48,6 +47,12 @@ extension HTTPRoute {
 }
 
 extension GrepOption {
+    /// The schema of the option as a query parameter. A flag without a value is true.
+    fileprivate var querySchema: OpenAPISchema {
+        if case .flag = kind { return .enumeration(["", "true", "false", "1", "0"]) }
+        return isRepeatable ? .array(of: schema) : schema
+    }
+
     /// The schema of one value of the option.
     fileprivate var schema: OpenAPISchema {
         if case .flag = kind { return .boolean }
