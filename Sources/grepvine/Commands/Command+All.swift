@@ -1,7 +1,7 @@
 /// All subcommands, in the order in which help lists them.
 extension Command {
     static let all: [Command] = [
-        .serve, .dev, .load, .import, .export,
+        .serve, .dev, .load, .importDocuments, .export,
         .grep, .keys, .get, .set, .del, .ttl, .expire, .lock, .status,
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
         .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait,

@@ -5,7 +5,7 @@ import GrepvineTransport
 import Synchronization
 
 extension Command {
-    static let `import` = Command(
+    static let importDocuments = Command(
         "import", arguments: "FILE", arity: 1...1,
         summary: "Store the lines of an NDJSON file as documents.",
         details: [
