@@ -79,6 +79,19 @@ struct GrepMinVersionScenarioTests {
         #expect(greps.map(Self.text).contains("k:old needle"))
     }
 
+    @Test(
+        "the checker detects a grep at QUORUM without confirmation or without a quorum (G5)",
+        arguments: [nil, .unconfirmedHits, .singleReplicaGreps] as [NodeConfiguration.PlantedBug?])
+    func quorum(bug: NodeConfiguration.PlantedBug?) throws {
+        let simulator = try Self.scenario(bug: bug).simulator
+        simulator.endFaults()
+        var query = GrepQuery("old")
+        query.consistency = .quorum
+        for machine in simulator.machines { simulator.grep(query, of: 0, at: machine) }
+        simulator.run(until: simulator.now + 1_500_000_000)
+        #expect(simulator.violations.contains { $0.contains("(G5)") } == (bug != nil))
+    }
+
     @Test("a grep is incomplete while no up-to-date owner is reachable, and complete after")
     func stale() throws {
         let scenario = try Self.scenario()

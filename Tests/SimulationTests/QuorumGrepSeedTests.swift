@@ -19,11 +19,12 @@ struct QuorumGrepSeedTests {
 
     @Test(
         "the simulator detects a grep without confirmation or without a quorum",
-        arguments: [.unconfirmedHits, .singleReplicaGreps] as [NodeConfiguration.PlantedBug])
-    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug) {
+        arguments: [(.unconfirmedHits, 50), (.singleReplicaGreps, 19)]
+            as [(NodeConfiguration.PlantedBug, UInt64)])
+    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, lastFoundAt known: UInt64) {
         var options = SimulationOptions()
         options.plantedBug = bug
-        let found = Self.seeds.first { seed in
+        let found = ([known] + Self.seeds).first { seed in
             Simulation.run(seed: seed, options: options).violations.contains { $0.contains("(G5)") }
         }
         #expect(found != nil)

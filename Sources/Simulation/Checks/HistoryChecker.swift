@@ -199,8 +199,8 @@ package struct HistoryChecker {
     /// the call was invoked.
     package func committedVersion(of call: Int) -> Version { calls[call].committedVersion }
 
-    /// Returns the newest version of the key that a QUORUM or ALL operation has returned.
-    func committedVersion(of key: Key) -> Version { keys[key]?.committedVersion ?? .zero }
+    /// The newest version of each key that a QUORUM or ALL operation has returned.
+    var committedVersions: [Key: Version] { keys.mapValues(\.committedVersion) }
 
     /// Records that a machine crashed and lost its in-memory state.
     package mutating func recordCrash(_ machine: Int) { crashCount[machine, default: 0] += 1 }

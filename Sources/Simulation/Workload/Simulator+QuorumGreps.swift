@@ -18,8 +18,7 @@ extension Simulator {
     /// The state against which a grep that begins now is checked; nil unless it is at QUORUM.
     func quorumStart(of query: GrepQuery) -> QuorumGrepChecker.Start? {
         guard query.consistency == .quorum else { return nil }
-        let committed = workload.keys.map { ($0, checker.committedVersion(of: $0)) }
-        return .init(time: expiryCheckTime, committed: Dictionary(uniqueKeysWithValues: committed))
+        return .init(time: expiryCheckTime, committed: checker.committedVersions)
     }
 
     /// Checks all hits of a finished grep, and the keys that it did not find in the partitions that
@@ -31,7 +30,8 @@ extension Simulator {
         count(summary.isComplete ? "complete grep at QUORUM" : "incomplete grep at QUORUM")
         let (found, missing) = (Set(grep.hits.map(\.key)), PartitionSet(summary.missing))
         let last = summary.limitReached ? grep.hits.last?.key : nil
-        for key in workload.keys where !checker.allowsEviction && !found.contains(key) {
+        for key in start.committed.keys.sorted()
+        where !checker.allowsEviction && !found.contains(key) {
             guard !missing.contains(Partition(of: key)), last.map({ key < $0 }) ?? true,
                 history.mustFind(key, grep.query, start, end: wall + skew)
             else { continue }
