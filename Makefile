@@ -43,7 +43,7 @@ help: ## list the targets
 
 deps: ## install missing Debian packages (libraries and test tools)
 	@Scripts/install-packages.sh pkg-config zlib1g-dev libmsgpack-dev libssl-dev liblua5.1-0-dev \
-		lua-cjson-dev ripgrep redis-tools python3-redis python3-h11 python3-jsonschema iproute2
+		lua-cjson-dev ripgrep redis-tools python3-redis python3-h11 python3-jsonschema iproute2 curl
 
 bench-deps: deps
 	@Scripts/install-packages.sh redis-server

@@ -93,6 +93,18 @@ expect WARRANT
 cli 3 grep -c -i 'free software' --prefix /usr/share/common-licenses
 baseline=$output
 
+narrate "Send JSON documents over HTTP, find one at QUORUM, and delete the matching ones as a job."
+printf '%s\n' '{"id":1,"level":"error"}' '{"id":2,"level":"info"}' >"$scratch/logs.ndjson"
+run curl -sS --data-binary "@$scratch/logs.ndjson" \
+    "http://127.0.0.1:$(http 1)/v1/ingest?prefix=logs/&key=id"
+expect '"stored":2'
+cli 2 grep --consistency quorum --prefix logs/ error
+expect logs/1
+cli 3 grep --prefix logs/ error --delete --yes
+expect '1 of 1'
+run curl -sS "http://127.0.0.1:$(http 2)/v1/keys?prefix=logs/"
+expect logs/2
+
 narrate "Crash n3 with SIGKILL."
 print_command kill -9 "${pids[n3]}"
 stop n3 KILL
