@@ -50,6 +50,15 @@ struct HTTPCall {
         parameter(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// Returns the level in the query parameter `consistency`; nil if there is none.
+    func consistency() throws(HTTPProblem) -> Consistency? {
+        guard let text = text("consistency") else { return nil }
+        guard let level = Consistency(text) else {
+            throw .badRequest("consistency must be one, local_quorum, quorum or all")
+        }
+        return level
+    }
+
     /// Checks an operation (rule U1). The first check counts towards the caller's rate limit.
     mutating func authorize(_ operation: Operation, _ node: inout Node) throws(HTTPProblem) {
         defer { isCounted = true }

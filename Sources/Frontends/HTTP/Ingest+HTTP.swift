@@ -17,12 +17,7 @@ extension IngestBatch {
             }
             expiration = .after(ttl)
         }
-        if let text = call.text("consistency") {
-            guard let level = Consistency(text) else {
-                throw .badRequest("consistency must be one, quorum or all")
-            }
-            consistency = level
-        }
+        consistency = try call.consistency()
     }
 }
 

@@ -64,17 +64,6 @@ struct KeyRequest {
     }
 }
 
-extension HTTPCall {
-    /// Returns the level in the query parameter `consistency`; nil if there is none.
-    fileprivate func consistency() throws(HTTPProblem) -> Consistency? {
-        guard let text = text("consistency") else { return nil }
-        guard let level = Consistency(text) else {
-            throw .badRequest("consistency must be one, local_quorum, quorum or all")
-        }
-        return level
-    }
-}
-
 extension HTTPHeader {
     static func entityTag(_ version: Version) -> HTTPHeader {
         HTTPHeader("etag", EntityTags.tag(of: version))
