@@ -52,6 +52,15 @@ package struct ClientReplies: ~Copyable {
     }
 }
 
+/// The sessions of requests that a node sends to itself. No connection has these numbers, and
+/// `ClientReplies` keeps their responses inside the node.
+extension RequestID {
+    /// The writes of batches of documents. They are only counted, so they need no continuations.
+    static let ingestSession = UInt64.max - 22
+    /// The requests of jobs, each of which has a continuation in `JobCoordinator`.
+    static let jobSession = UInt64.max - 23
+}
+
 extension Response {
     /// The approximate memory that the response takes, in bytes; nil for a failure.
     fileprivate var footprint: Int? {

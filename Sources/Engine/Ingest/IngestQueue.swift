@@ -136,8 +136,3 @@ struct IngestReplies {
         failed.append((number, failure))
     }
 }
-
-extension RequestID {
-    /// The session of the writes that a node starts for batches of documents.
-    static let ingestSession = UInt64.max - 22
-}

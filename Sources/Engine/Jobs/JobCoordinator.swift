@@ -47,11 +47,6 @@ struct JobCoordinator {
     }
 }
 
-extension RequestID {
-    /// The session of the requests that a node issues for jobs. No connection has this number.
-    static let jobSession = UInt64.max - 23
-}
-
 extension Node {
     /// Starts a request for a job. The continuation never runs before this call has returned.
     ///
