@@ -1,4 +1,4 @@
-/// The fast path of `DocumentScanner`: a check of one JSON object that builds no tokens and
+/// The fast path of `IngestScanner`: a check of one JSON object that builds no tokens and
 /// explains nothing. It accepts only texts that `JSONTokenizer` accepts, and leaves the others
 /// to it, along with rare ones: deep nesting, and escapes in a top-level name or in the key.
 ///

@@ -18,7 +18,7 @@ extension Node {
         of run: inout RunningIngest, _ slice: inout (count: Int, size: Int)
     ) {
         let batch = run.batch
-        var scanner = DocumentScanner(batch)
+        var scanner = IngestScanner(batch)
         let expiry: WallTime? =
             switch batch.expiration {
             case .never, .keep: nil

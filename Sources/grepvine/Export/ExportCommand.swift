@@ -140,7 +140,7 @@ extension Entry {
         guard !contentType.isCollection else { return nil }
         var batch = IngestBatch(prefix: [], keys: .generated(stem: []))
         batch.documents.append(value, line: 1, ordinal: 0)
-        var scanner = DocumentScanner(batch)
+        var scanner = IngestScanner(batch)
         guard (try? scanner.scan(batch.documents.entries[0])) != nil else { return nil }
         // In valid JSON, a raw line break can only be white space between tokens.
         return value.filter { $0 != .lineFeed && $0 != UInt8(ascii: "\r") } + [.lineFeed]

@@ -28,7 +28,7 @@ struct ImportBatch: Sendable {
             })
         var request = options.emptyBatch(stem: [])
         request.documents = batch.documents
-        var scanner = DocumentScanner(request)
+        var scanner = IngestScanner(request)
         let documents = batch.documents
         var unsent = 0
         for (index, entry) in documents.entries.enumerated() {

@@ -85,7 +85,7 @@ struct DocumentSplitterTests {
         var batch = IngestBatch(prefix: Array("p/".utf8), keys: .field(Array("id".utf8)))
         batch.documents.append(Array(text.utf8), line: 1, ordinal: 0)
         batch.documents.append(Array(#"ue"}         "#.utf8), line: 2, ordinal: 1)
-        var scanner = DocumentScanner(batch)
+        var scanner = IngestScanner(batch)
         do {
             try scanner.scan(batch.documents.entries[0])
             #expect(String(decoding: scanner.key, as: UTF8.self) == expected)
@@ -112,7 +112,7 @@ struct DocumentSplitterTests {
             }
             var batch = IngestBatch(prefix: [], keys: .field(Array("id".utf8)))
             batch.documents.append(text, line: 1, ordinal: 0)
-            var (fast, general) = (DocumentScanner(batch), DocumentScanner(batch))
+            var (fast, general) = (IngestScanner(batch), IngestScanner(batch))
             guard fast.scanOnFastPath(text.indices) else { continue }
             accepted += 1
             let isValid = (try? general.scanOnGeneralPath(batch.documents.entries[0])) != nil
