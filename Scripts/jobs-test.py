@@ -105,7 +105,7 @@ def check_deletion(nodes, needles, hay):
     wait_until("a tenth is deleted", lambda: show(nodes[0], job)["applied"] > count / 10, TIMEOUT)
     nodes[2].kill()
     check(show(nodes[0], job)["state"] == "running", "a node is killed while the job runs")
-    time.sleep(3)
+    time.sleep(3)  # The length of the outage; no check depends on it.
     nodes[2].start()
     output, errors = command.communicate(timeout=TIMEOUT)
     seconds = time.monotonic() - began

@@ -1,6 +1,7 @@
 /// The position of a full record, by which another thread finds it in a snapshot that was taken
 /// before the store changed again.
 package struct RecordLocation: Hashable, Sendable {
+    /// Never dereferenced: `offset(in:)` only compares it with the bounds of a segment.
     private let address: UInt
 
     package init(of record: RecordView) {

@@ -1,5 +1,5 @@
 /// The fast path of `IngestScanner`: a check of one JSON object that builds no tokens and
-/// explains nothing. It accepts only texts that `JSONTokenizer` accepts, and leaves the others
+/// reports no errors. It accepts only texts that `JSONTokenizer` accepts, and leaves the others
 /// to it, along with rare ones: deep nesting, and escapes in a top-level name or in the key.
 ///
 /// The unsafe reads are in `byte(at:)` and `skipPlainCharacters`; both check the length first.

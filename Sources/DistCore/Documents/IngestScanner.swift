@@ -1,5 +1,5 @@
 /// A validator of the documents of an `IngestBatch`, which also builds their keys. It reads a
-/// usual document once and without an allocation.
+/// typical document once and without an allocation.
 package struct IngestScanner {
     /// The maximum nesting depth of a document.
     package static let maxDepth = 128

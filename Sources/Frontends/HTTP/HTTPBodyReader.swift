@@ -18,7 +18,7 @@ struct HTTPBodyReader {
     private var gzip: GzipDecoder?
     private var encodedSize = 0
     private var decodedSize = 0
-    /// The bytes of input that the latest step stands for.
+    /// The number of input bytes from which the latest step was decoded.
     private var pending = 0
 
     init(_ request: HTTPRequest) { decoder = HTTPBodyDecoder(request.framing) }

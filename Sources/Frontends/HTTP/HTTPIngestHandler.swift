@@ -15,7 +15,7 @@ struct HTTPIngestHandler: HTTPHandler {
     private var idempotent: IdempotentIngest?
     /// The size in bytes of each batch in flight, by request number.
     private var inFlight: [UInt64: Int] = [:]
-    /// Whether the splitter has got the whole body.
+    /// Whether the splitter has received the whole body.
     private var isSplit = false
     private var result = IngestResult()
     private var failure: Failure?

@@ -57,7 +57,7 @@ package struct ClusterHealth: Sendable {
     private static func rebalanceNotes(_ topology: Topology) -> [String] {
         let copies = topology.targetCopies
         guard topology.plan != nil else {
-            // A node that was started alone is not short of anything.
+            // A node that was started alone is not missing any members.
             guard copies < topology.replicas, !topology.rebalance.changedAt.isEmpty else {
                 return []
             }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 /// Checks the results of greps at QUORUM against the history of the clients' writes (rule G5).
 struct QuorumGrepChecker {
-    /// What the clients knew when a grep began.
+    /// The clients' knowledge of the writes when a grep began.
     struct Start {
         let time: WallTime
         /// The newest version of each key that a QUORUM or ALL operation had returned.

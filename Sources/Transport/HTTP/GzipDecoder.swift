@@ -2,6 +2,9 @@ import CZlib
 
 /// An incremental decoder of a gzip body, which may consist of several members (RFC 1952). One call
 /// produces at most 64 KiB, so that the caller can enforce a limit on the inflated size.
+///
+/// The decoder owns both allocations. zlib requires a fixed address for the stream, and reads the
+/// input only during `decode`, without changing it.
 package final class GzipDecoder {
     private static let outputSize = 64 << 10
 

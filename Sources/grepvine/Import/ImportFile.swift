@@ -99,6 +99,7 @@ struct LineRangeReader: ImportSource {
 }
 
 extension ArraySlice<UInt8> {
+    /// The number of line feeds. `memchr` is used for speed, and `position` never passes `end`.
     fileprivate var lineFeedCount: Int {
         withUnsafeBytes { bytes in
             guard var position = bytes.baseAddress else { return 0 }

@@ -1,6 +1,6 @@
 import Glibc
 
-/// A sequence of bytes to import, read in pieces of bounded size.
+/// A sequence of bytes to import, read in blocks of bounded size.
 protocol ImportSource {
     /// Returns the next bytes, which are empty if none are available yet, or nil at the end.
     mutating func read() throws(CommandError) -> ArraySlice<UInt8>?

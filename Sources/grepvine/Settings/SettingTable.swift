@@ -32,7 +32,7 @@ extension Setting {
             "Port for Redis clients; 0 disables it."),
         Setting(
             key: "http.port", .optionalPort, to: \.httpPort, .node, for: nodes,
-            "HTTP port for health checks, metrics and grep; 0 disables it."),
+            "HTTP port for health checks, metrics and the HTTP API; 0 disables it."),
         Setting(
             key: "advertise", .host, to: \.advertisedHost, default: .same(as: "listen"), .node,
             for: serveCommands,
