@@ -57,7 +57,7 @@ package struct ClusterHealth: Sendable {
     private static func rebalanceNotes(_ topology: Topology) -> [String] {
         let copies = topology.targetCopies
         guard topology.plan != nil else {
-            // A node that was started alone is not missing any members.
+            // A node that was started alone gets no note about missing replicas.
             guard copies < topology.replicas, !topology.rebalance.changedAt.isEmpty else {
                 return []
             }
