@@ -14,7 +14,7 @@ package struct AccountLimits: Hashable, Sendable {
     /// Applies a rule such as `maxrps=100`, in which 0 removes the limit. Returns false if the rule
     /// is not about a limit.
     mutating func apply(_ rule: String) throws(RuleError) -> Bool {
-        let parts = rule.asciiLowercased().split(separator: "=", maxSplits: 1)
+        let parts = rule.lowercasedKeyword.split(separator: "=", maxSplits: 1)
         guard parts.count == 2 else { return false }
         func limit() throws(RuleError) -> Int? {
             guard let number = Int(parts[1]), (0...1_000_000_000).contains(number) else {
@@ -95,7 +95,7 @@ package struct Account: Hashable, Sendable {
 
     /// Applies a rule that holds no password.
     package mutating func apply(_ rule: String, isCommand: (String) -> Bool) throws(RuleError) {
-        switch rule.asciiLowercased() {
+        switch rule.lowercasedKeyword {
         case "on": isEnabled = true
         case "off": isEnabled = false
         case "nopass": (acceptsAnyPassword, passwords) = (true, [])

@@ -132,7 +132,7 @@ extension Selector {
     ///
     /// - Parameter isCommand: Tells whether a name is that of a command or subcommand.
     mutating func apply(_ rule: String, isCommand: (String) -> Bool) throws(RuleError) {
-        let (keyword, bytes) = (rule.asciiLowercased(), Array(rule.utf8))
+        let (keyword, bytes) = (rule.lowercasedKeyword, Array(rule.utf8))
         switch keyword {
         case "allkeys": return try apply("~*", isCommand: isCommand)
         case "allchannels": return try apply("&*", isCommand: isCommand)
