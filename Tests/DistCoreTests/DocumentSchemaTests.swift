@@ -103,4 +103,11 @@ struct DocumentSchemaTests {
         let error = #expect(throws: SchemaViolation.self) { try DocumentSchema(Array(schema.utf8)) }
         #expect(error?.reason.hasPrefix(reason) == true, "\(error?.reason ?? "")")
     }
+
+    @Test("a value with more elements than a schema can have is not read to its end")
+    func hugeValueUnderEnum() throws {
+        let document = "[" + String(repeating: "0,", count: DocumentSchema.maxSize) + "not JSON"
+        let reason = try Self.outcome(#"{"enum":["a",[0]]}"#, document.utf8)
+        #expect(reason == "the value is larger than those allowed (enum, const)")
+    }
 }

@@ -68,7 +68,7 @@ struct SchemaValidator {
         var (seen, end) = (0 as UInt128, reader.offset)
         var (hasKept, hasDropped) = (false, false)
         while try reader.nextMember() {
-            let index = schema.properties.firstIndex { reader.stringEquals($0.name) }
+            let index = position(ofMemberIn: schema)
             if index == nil, schema.dropsUnknown {
                 try reader.skipValue()
                 replace(end..<reader.offset)
@@ -89,6 +89,15 @@ struct SchemaValidator {
         for index in schema.properties.indices where seen >> index & 1 == 0 {
             try add(absent: schema.properties[index], at: end, hasMembers: &hasKept)
         }
+    }
+
+    /// Returns the property that the latest name refers to. A name is unescaped at most once.
+    private func position(ofMemberIn schema: SchemaNode) -> Int? {
+        guard reader.range.contains(where: { reader.bytes[$0] == UInt8(ascii: "\\") }) else {
+            return schema.properties.firstIndex { reader.stringEquals($0.name) }
+        }
+        let name = reader.string
+        return schema.properties.firstIndex { $0.name == name }
     }
 
     private mutating func checkMember(_ schema: SchemaNode.Child?) throws(SchemaViolation) {
