@@ -78,9 +78,12 @@ package struct DocumentSplitter: Sendable {
         flush()
     }
 
+    /// Whether the current batch has a complete document or a rejection.
+    package var canFlush: Bool { !current.documents.isEmpty || current.rejections.rejected > 0 }
+
     /// Closes the current batch although it is not full, unless it is empty.
     package mutating func flush() {
-        guard !current.documents.isEmpty || current.rejections.rejected > 0 else { return }
+        guard canFlush else { return }
         var next = Batch()
         if current.documents.size >= Self.batchSize {
             next.documents.bytes.reserveCapacity(Self.batchSize + Self.batchSize / 16)

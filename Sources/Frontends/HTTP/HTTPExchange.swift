@@ -10,6 +10,8 @@ final class HTTPExchange {
     private(set) var problem: HTTPProblem?
     /// Whether the request cannot proceed until the client sends more of the body.
     private(set) var needsInput = false
+    /// Whether the request cannot proceed until the node has capacity. The session resets it.
+    var isThrottled = false
     private(set) var body: HTTPBodyReader
     /// Responses of the node up to this number belong to earlier requests of the connection.
     let previousNumber: UInt64
@@ -82,6 +84,8 @@ final class HTTPExchange {
         var budget = Self.bytesPerTurn
         while !isFinished, !hasEndedBody, handler?.wantsBody == true, !output.isBacklogged {
             guard budget > 0 else { return call.yield() }
+            isThrottled = route?.waitsForCapacity == true && !node.canAcceptRequests
+            if isThrottled { return }
             if owesContinue, call.status == nil { output.appendHTTPContinue() }
             owesContinue = false
             switch try body.next(in: &input, limit: call.bodyLimit) {

@@ -49,7 +49,8 @@ struct HTTPIngestHandler: HTTPHandler {
             splitter.append(body)
             submitBatches(&call, &node)
             // `resume` submits the first documents even if the client sends no more for a while.
-            if inFlight.isEmpty { call.yield() }
+            // A yield restarts the client timeout, so a part of a document must not cause one.
+            if inFlight.isEmpty, splitter.canFlush { call.yield() }
         }
         try updateReservation(&call, &node)
     }

@@ -8,7 +8,7 @@ extension HTTPRoute {
             method: "POST", path: "/v1/ingest", name: "ingest",
             summary: "Store the JSON documents of a stream",
             permission: .operation(Operation(.set)), body: .streamed(limit: .max),
-            badRequestStatus: 422, parameters: ingestParameters,
+            badRequestStatus: 422, waitsForCapacity: true, parameters: ingestParameters,
             requestBody: ["application/json": .any, "application/x-ndjson": .binary],
             responses: ingestResponses,
             handler: { (call) throws(HTTPProblem) in try HTTPIngestHandler(call) })

@@ -24,7 +24,7 @@ extension HTTPRoute {
 
     private static let getKey = HTTPRoute(
         method: "GET", path: keyPath, name: "getKey", summary: "Read a value or a part of it",
-        permission: .checkedByHandler,
+        permission: .checkedByHandler, waitsForCapacity: true,
         parameters: KeySchemas.common + [
             .query(
                 "lines", .string(matching: "^0*[1-9][0-9]*(-(0*[1-9][0-9]*)?)?$"),
@@ -51,6 +51,7 @@ extension HTTPRoute {
         method: "PUT", path: keyPath, name: "putKey", summary: "Store a value",
         // The handler lowers the limit to max-value-size.
         permission: .checkedByHandler, body: .buffered(limit: HTTPCall.maxBufferedBytes),
+        waitsForCapacity: true,
         parameters: KeySchemas.common + [
             .query("ttl", KeySchemas.lifetime, "The lifetime, such as 90s or 7d; never; or keep."),
             .header("Grepvine-TTL", KeySchemas.lifetime, "The lifetime, unless the query has one."),
@@ -66,7 +67,7 @@ extension HTTPRoute {
 
     private static let deleteKey = HTTPRoute(
         method: "DELETE", path: keyPath, name: "deleteKey", summary: "Delete a key",
-        permission: .checkedByHandler, parameters: KeySchemas.common,
+        permission: .checkedByHandler, waitsForCapacity: true, parameters: KeySchemas.common,
         responses: [
             OpenAPIResponse(204, "The key is deleted.", headers: KeySchemas.deleteHeaders),
             .problem(404, "The key did not exist.", headers: KeySchemas.deleteHeaders),

@@ -35,6 +35,8 @@ struct HTTPRoute: Sendable {
     var badRequestStatus = 400
     /// True for a route that changes nothing although its method, such as POST, allows it.
     var isReadOnly = false
+    /// Whether the body and its end wait while the node has no capacity for more requests.
+    var waitsForCapacity = false
     /// Whether the session refuses query parameters that are unknown or repeated.
     var checksQuery = true
     var parameters: [OpenAPIParameter] = []

@@ -30,8 +30,11 @@ package struct HTTPSession {
 
     package init(id: UInt64) { self.id = id }
 
-    /// False if the connection is closing or is waiting for a login.
-    package var wantsInput: Bool { !isClosing && !login.isPending }
+    /// False if the connection is closing, or is waiting for a login or for capacity.
+    package var wantsInput: Bool { !isClosing && !login.isPending && !isThrottled }
+
+    /// Whether `receive` must be called again when the node has capacity for more requests.
+    package var isThrottled: Bool { exchange?.isThrottled == true }
 
     /// Whether a request has begun and its response is not complete.
     package var hasRequest: Bool { exchange != nil }
@@ -51,6 +54,7 @@ package struct HTTPSession {
             isAuthenticated = caller?.isAuthenticated == true
         }
         hasPartialHead = false
+        exchange?.isThrottled = false
         while wantsInput, !output.isBacklogged {
             guard let exchange = exchange ?? nextExchange(&input, &node, &output) else { return }
             do throws(HTTPProblem) {

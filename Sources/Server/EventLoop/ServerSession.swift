@@ -118,7 +118,7 @@ final class ServerSession {
     var frontend: Frontend { resp != nil ? .resp : http != nil ? .http : .rpc }
 
     /// Whether the client's next request waits for the node to have capacity.
-    var isThrottled: Bool { resp?.isThrottled ?? rpc?.isThrottled ?? false }
+    var isThrottled: Bool { resp?.isThrottled ?? rpc?.isThrottled ?? http?.isThrottled ?? false }
 
     /// Returns the values that must be loaded from disk before the client's next commands can run.
     /// A repeated call does not return the same values again.

@@ -23,8 +23,13 @@ struct KeyReadHandler: HTTPHandler {
     mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
+        try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]), &node)
+    }
+
+    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
         let key = request.key
-        try call.authorize(Operation(.get, keys: [(key.bytes, .read)]), &node)
         level = request.session.level(
             forReading: key, requested: request.level ?? node.configuration.readConsistency)
         call.submit(.get(key, level, atLeast: request.session.version(of: key)), &node)
