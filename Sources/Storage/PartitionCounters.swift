@@ -4,8 +4,10 @@ import GrepvineDistCore
 struct PartitionCounters {
     var digest = PartitionDigest.empty
     var values = 0
-    /// The number of values that are chunks of large collections or commit records.
+    /// The number of values that are chunks of large collections, commit or system records.
     var internalValues = 0
+    /// The number of internal values with an expiry. Only the store's totals count them.
+    var expiringInternalValues = 0
     /// The number of values in databases other than 0 (`DatabaseKeyPrefix`).
     var otherDatabaseValues = 0
     /// The number of values whose records exceed `largeRecordThreshold` bytes.

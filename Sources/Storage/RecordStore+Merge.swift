@@ -173,6 +173,7 @@ extension RecordStore {
         if source.contentType.isHidden {
             partitions[number].internalValues += 1
             totals.internalValues += 1
+            if expiry != 0 { totals.expiringInternalValues += 1 }
         } else if source.key.first == Self.databasePrefix {
             addToCounters(source.key, number, expires: expiry != 0, by: 1)
         }
@@ -208,6 +209,7 @@ extension RecordStore {
         if record.contentType.isHidden {
             partitions[partition].internalValues -= 1
             totals.internalValues -= 1
+            if expiry != 0 { totals.expiringInternalValues -= 1 }
         } else if record.key.first == Self.databasePrefix {
             addToCounters(record.key, partition, expires: expiry != 0, by: -1)
         }

@@ -115,7 +115,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package var statistics: StoreStatistics {
         StoreStatistics(
             liveKeys: liveKeys, tombstones: totals.tombstones,
-            tombstoneBytes: totals.tombstoneBytes, expiringKeys: totals.expiring,
+            tombstoneBytes: totals.tombstoneBytes,
+            expiringKeys: totals.expiring - totals.expiringInternalValues,
             segments: segments.count, liveBytes: liveBytes, deadBytes: segments.deadBytes,
             indexBytes: index.bytes, allocatedBytes: allocatedBytes,
             copiedBytes: compactor.copiedBytes, expiredKeys: expiryScan.expired,

@@ -80,6 +80,7 @@ struct SystemRecordTests {
         _ = send([(writing("x", ttl: .milliseconds(50)), 0)], to: cluster)
         let entry = try #require(try read(cluster))
         #expect(entry.expiry == cluster.nodes[0].now.wall + .milliseconds(50))
+        #expect(cluster.nodes.allSatisfy { $0.node.replica.store.statistics.expiringKeys == 0 })
         cluster.advance(.milliseconds(60))
         #expect(try read(cluster) == nil)
         #expect(codes(send([(writing("y", if: entry.version), 0)], to: cluster)) == [.conflict])
