@@ -177,6 +177,32 @@ struct JobWorkerTests {
         #expect(try report(.list).jobs.isEmpty)
     }
 
+    @Test("a job continues and is listed again after the index has been lost")
+    func lostIndex() throws {
+        _ = try report(creation())
+        try run { node.test.node.jobs.unfinished == ["j"] }
+        var isRemoved = false
+        node.test.node.updateRecord(JobIndex.recordName) { (index: inout JobIndex?, _) in
+            index = nil
+        } then: { _, _ in
+            isRemoved = true
+        }
+        try run { isRemoved }
+        #expect(try finish().state == .completed)
+        #expect(try report(.list).jobs.map(\.id) == ["j"])
+    }
+
+    @Test("a listing counts the jobs that it reads towards the limit on pending requests")
+    func listingLimit() throws {
+        _ = try report(creation())
+        _ = try finish()
+        let numbers = (1..<JobCoordinator.maxPendingRequests).map { UInt64.max - UInt64($0) }
+        for number in numbers { node.test.node.jobs.continuations[number] = { _, _ in } }
+        #expect(try node.admin.failure(of: .job(.list)) == .overloaded)
+        for number in numbers { node.test.node.jobs.continuations[number] = nil }
+        #expect(try report(.list).jobs.count == 1)
+    }
+
     @Test("a node without unfinished jobs sends no requests")
     func idle() throws {
         _ = try report(creation())

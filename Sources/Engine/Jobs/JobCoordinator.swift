@@ -37,6 +37,15 @@ struct JobCoordinator {
     /// Clients' requests about jobs are refused while this many requests are in flight.
     static let maxPendingRequests = 4096
 
+    /// Returns the failure for a client's request if the node has no room for `count` more reads.
+    func overload(adding count: Int = 0) -> Failure? {
+        guard continuations.count + delayed.count + count >= Self.maxPendingRequests else {
+            return nil
+        }
+        let cause = "too many requests about jobs are pending on this node"
+        return Failure(.overloaded, cause: cause, outcome: .notApplied)
+    }
+
     /// Whether the cluster may have an unfinished job.
     var isActive: Bool { isPolling || nextPoll != .distantFuture }
 

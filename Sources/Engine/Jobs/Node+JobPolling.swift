@@ -43,12 +43,22 @@ extension Node {
         (jobs.isPolling, jobs.nextPoll) = (true, .distantFuture)
         readRecord(JobIndex.recordName) { (result: Result<JobIndex?, Failure>, node) in
             guard case .success(let index) = result else { return node.endPoll(next: .seconds(1)) }
-            let ids = index?.unfinished ?? []
+            let indexed = index?.unfinished ?? []
+            let ids = indexed + node.jobs.unfinished.filter { !indexed.contains($0) }
             node.readJobs(ids) { result, node in
                 guard case .success(let found) = result else {
                     return node.endPoll(next: .seconds(1))
                 }
-                node.review(Array(zip(ids, found)))
+                // A running job that the index lacks has outlived all replicas of the index.
+                let lost = found.dropFirst(indexed.count).compactMap(\.self).filter {
+                    !$0.isFinished
+                }
+                for job in lost {
+                    node.addToIndex(job, isAdministrator: true) { _, _ in
+                        // After a failure, the next poll repeats it.
+                    }
+                }
+                node.review(Array(zip(indexed, found)) + lost.map { ($0.id, $0) })
             }
         }
     }

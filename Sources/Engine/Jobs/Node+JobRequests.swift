@@ -13,11 +13,7 @@ extension Node {
             }
         }
         guard topology != nil else { return reply(.failure(notReadyFailure), &self) }
-        guard jobs.continuations.count + jobs.delayed.count < JobCoordinator.maxPendingRequests
-        else {
-            let cause = "too many requests about jobs are pending on this node"
-            return reply(.failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), &self)
-        }
+        if let failure = jobs.overload() { return reply(.failure(failure), &self) }
         do throws(Failure) {
             try start(request, by: caller, id, then: reply)
         } catch {
@@ -120,6 +116,9 @@ extension Node {
             let entries = ((try? result.get())?.entries ?? []).filter {
                 caller.isAdministrator || $0.owner == caller.owner.name
             }
+            if let failure = node.jobs.overload(adding: entries.count) {
+                return finish(.failure(failure), &node)
+            }
             node.readJobs(entries.map(\.id)) { result, node in
                 let time = node.now.wall
                 let visible = result.map { $0.compactMap(\.self).filter(caller.maySee) }
@@ -166,7 +165,7 @@ extension Node {
             case .failure(let failure): finish(.failure(failure), &node)
             case .success(let report?): finish(.success(report), &node)
             case .success(nil):
-                node.addToIndex(job, by: caller) { result, node in
+                node.addToIndex(job, isAdministrator: caller.isAdministrator) { result, node in
                     guard case .failure(let failure) = result else { return write(&node) }
                     finish(.failure(failure.with(.notApplied)), &node)
                 }
@@ -174,15 +173,15 @@ extension Node {
         }
     }
 
-    private mutating func addToIndex(
-        _ job: Job, by caller: JobCaller, then finish: @escaping Completion<Void>
+    mutating func addToIndex(
+        _ job: Job, isAdministrator: Bool, then finish: @escaping Completion<Void>
     ) {
         updateRecord(
             JobIndex.recordName,
             { (stored: inout JobIndex?, node) throws(Failure) in
                 var index = stored ?? JobIndex()
                 try index.add(
-                    job.id, owner: job.owner.name, isAdministrator: caller.isAdministrator,
+                    job.id, owner: job.owner.name, isAdministrator: isAdministrator,
                     now: node.now.wall)
                 stored = index
             }, then: finish)
