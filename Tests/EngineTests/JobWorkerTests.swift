@@ -63,7 +63,7 @@ struct JobWorkerTests {
         #expect(redis.complete(["EXISTS", "team/a", "list", "hash"]) == ":0\r\n")
         #expect(redis.complete(["EXISTS", "other/a", "new", "plain"]) == ":3\r\n")
         #expect(try !report(creation()).isNew && !node.test.hasOpenGreps)
-        #expect(try node.admin.failure(of: .job(creation(.expire(.seconds(1))))) == .conflict)
+        #expect(try node.admin.failure(of: .job(creation(.expire(.seconds(1))))) == .jobExists)
     }
 
     @Test("a document that changes between the search and the command is left alone")
@@ -157,7 +157,7 @@ struct JobWorkerTests {
         for request in [JobRequest.show("j"), .cancel("j"), .claim("j", worker: "w")] {
             #expect(try other.failure(of: .job(request)) == .unknownJob)
         }
-        #expect(try other.failure(of: .job(creation())) == .conflict)
+        #expect(try other.failure(of: .job(creation())) == .jobExists)
         #expect(try owner.failure(of: .job(.claim("j", worker: "w"))) == .badRequest)
     }
 

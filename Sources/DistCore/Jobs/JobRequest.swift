@@ -43,6 +43,8 @@ package struct JobReport: Hashable, Sendable {
 extension Failure.Code {
     /// No job that the caller may see has the ID.
     package static let unknownJob = Failure.Code(rawValue: "unknown-job")
+    /// A job for other work, or of another user, has the ID.
+    package static let jobExists = Failure.Code(rawValue: "job-exists")
 }
 
 extension CommandRule {

@@ -140,7 +140,7 @@ extension Node {
             guard caller.maySee(stored),
                 job.specification.describesSameWork(as: stored.specification)
             else {
-                throw Failure(.conflict, "another job has the ID \(job.id); nothing was started")
+                throw Failure(.jobExists, "another job has the ID \(job.id); nothing was started")
             }
             return JobReport(jobs: [stored], time: time)
         }

@@ -78,7 +78,7 @@ struct HTTPProblem: Error, Equatable {
         case .permissionDenied: 403
         case .unknownJob: 404
         case .rateLimited: 429
-        case .conflict: 409
+        case .conflict, .jobExists: 409
         case .tooLarge: 413
         case .notEnabled: 501
         case .notReady, .overloaded, .unavailable, .stale, .notOwner, .clockSkew, .disconnected,

@@ -43,9 +43,7 @@ struct JobCalls: Sendable {
             do throws(Failure) {
                 return try await client.job(.create(.importFile(work), id: id, restarts: true)).job
             } catch {
-                guard error.code == .conflict, error.message.hasPrefix("another job") else {
-                    throw error
-                }
+                guard error.code == .jobExists else { throw error }
                 return nil
             }
         }
