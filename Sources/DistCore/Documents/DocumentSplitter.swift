@@ -3,8 +3,9 @@
 /// input is divided among the calls of `append`.
 ///
 /// Lines end with LF or CRLF, the last one may have no end, and blank lines are skipped. An input
-/// whose first character is `[` is an array. The splitter holds the batches that have not been
-/// taken and at most `maxDocumentSize` bytes of an unfinished document.
+/// whose first character is `[` is an array, and a UTF-8 byte order mark is skipped. The splitter
+/// holds the batches that have not been taken and at most `maxDocumentSize` bytes of an unfinished
+/// document.
 package struct DocumentSplitter: Sendable {
     /// A run of consecutive documents.
     package struct Batch: Sendable {
@@ -40,6 +41,10 @@ package struct DocumentSplitter: Sendable {
     private var documentLength = 0
     private var element = ArrayElementScanner()
     private var followsComma = false
+    /// Whether all input so far is a part of a byte order mark.
+    private var mayHaveByteOrderMark: Bool
+
+    private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
 
     /// - Parameters:
     ///   - offset: The position of the first byte in a larger input; it must start a line.
@@ -50,6 +55,7 @@ package struct DocumentSplitter: Sendable {
     ) {
         (self.maxDocumentSize, self.offset, self.line) = (maxDocumentSize, offset, line)
         state = acceptsArrays ? .undecided : .lines
+        mayHaveByteOrderMark = offset == 0
     }
 
     package mutating func append(_ input: [UInt8]) {
@@ -58,6 +64,15 @@ package struct DocumentSplitter: Sendable {
 
     package mutating func append(_ input: UnsafeRawBufferPointer) {
         var rest = unsafe input
+        while mayHaveByteOrderMark, let byte = unsafe rest.first {
+            guard byte == Self.byteOrderMark[Int(offset)] else {
+                restorePartialMark()
+                break
+            }
+            unsafe rest = UnsafeRawBufferPointer(rebasing: rest[1...])
+            offset += 1
+            mayHaveByteOrderMark = offset < Self.byteOrderMark.count
+        }
         while unsafe !rest.isEmpty {
             let count =
                 switch state {
@@ -69,8 +84,16 @@ package struct DocumentSplitter: Sendable {
         }
     }
 
+    /// Reads the skipped bytes again as text, because they were not a whole byte order mark.
+    private mutating func restorePartialMark() {
+        let skipped = Array(Self.byteOrderMark.prefix(Int(offset)))
+        (offset, mayHaveByteOrderMark) = (0, false)
+        append(skipped)
+    }
+
     /// Ends the input and closes the last batch.
     package mutating func finish() {
+        if mayHaveByteOrderMark { restorePartialMark() }
         if documentLength > 0 { endDocument(endsLine: false) }
         if state == .array { reject(IngestError.invalidJSON, "the array has no closing bracket") }
         state = .lines
