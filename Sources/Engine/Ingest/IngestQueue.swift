@@ -51,13 +51,13 @@ struct RunningIngest {
 /// The batches of documents that a node has accepted and not yet answered. Their writes start in
 /// the order of arrival and share one session, so `PerKeySequencer` keeps those of a key in order.
 struct IngestQueue {
-    /// The maximum number of writes in flight. It leaves most of the fast path to other clients.
-    static let maxPendingWrites = 8192
+    /// The maximum number of writes in flight. More would no longer fit the CPU's cache.
+    static let maxPendingWrites = 2048
     /// The maximum while writes take the general path. Each costs many times more there, and writes
     /// that wait beyond the retry timeout are sent again, which would delay the others further.
     static let maxPendingGeneralWrites = 256
     /// The maximum number of documents that one turn of the event loop starts.
-    static let sliceCount = 2048
+    static let sliceCount = 1024
     /// The size in bytes after which a turn of the event loop starts no further document.
     static let sliceSize = 512 << 10
     /// How long a batch may take to start all of its writes.

@@ -123,38 +123,36 @@ extension Node {
             throw IngestError(line: line, code: IngestError.tooLarge, reason: failure.cause)
         }
         let level = run.batch.consistency
-        guard isKeyIdle(write.key, for: RequestID.ingestSession),
-            run.deferred.isEmpty || run.deferred[Key(Array(write.key))] == nil
-        else {
+        let hash = replica.store.hash(of: write.key, partition: Slot(of: write.key.bytes).partition)
+        let id = run.writeID(of: run.next)
+        let isDeferred = !run.deferred.isEmpty && run.deferred[Key(Array(write.key))] != nil
+        if !isDeferred, !write.contentType.isCollection,
+            writes.begin(
+                setting: write.key, hash, to: write.value, contentType: write.contentType,
+                expiry: write.expiry, level: level, id, &context)
+        {
+            run.pendingWrites += 1
+            ingest.pendingWrites += 1
+            ingest.window = IngestQueue.maxPendingWrites
+            return
+        }
+        guard !isDeferred, isKeyIdle(write.key, for: RequestID.ingestSession) else {
             let replaced = run.deferred.updateValue(
                 (run.next, request(for: write, level)), forKey: Key(Array(write.key)))
             if replaced != nil { run.result.stored += 1 }
             return
         }
-        let partition = Slot(of: write.key.bytes).partition
-        let hash = replica.store.hash(of: write.key, partition: partition)
-        let id = run.writeID(of: run.next)
-        if !write.contentType.isCollection {
-            let outcome = replica.writeLocally(
-                write.key, partition, hash, value: write.value, contentType: write.contentType,
-                expiry: write.expiry, level: level, &context)
-            // The general path reports why a full node has refused the write.
-            if case .written = outcome {
-                run.result.stored += 1
-                return
-            }
+        // The general path reports why a full node has refused the write.
+        if !write.contentType.isCollection,
+            case .written = replica.writeLocally(
+                write.key, hash.partition, hash, value: write.value,
+                contentType: write.contentType, expiry: write.expiry, level: level, &context)
+        {
+            run.result.stored += 1
+            return
         }
         run.pendingWrites += 1
         ingest.pendingWrites += 1
-        guard
-            write.contentType.isCollection
-                || !writes.begin(
-                    setting: write.key, hash, to: write.value, contentType: write.contentType,
-                    expiry: write.expiry, level: level, id, &context)
-        else {
-            ingest.window = IngestQueue.maxPendingWrites
-            return
-        }
         ingest.window = IngestQueue.maxPendingGeneralWrites
         handleRequest(request(for: write, level), id, deadline: nil)
         dispatchEvents()
