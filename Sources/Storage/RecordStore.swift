@@ -91,6 +91,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// The number of keys in all databases whose newest record is a value, excluding internal keys.
     package var liveKeys: Int { totals.values - totals.internalValues }
+    /// The number of system records and commit records that have an expiry.
+    package var expiringInternalKeys: Int { totals.expiringInternalValues }
 
     /// Whether any value's record is larger than 4 KiB.
     package var hasLargeRecords: Bool { totals.largeValues > 0 }

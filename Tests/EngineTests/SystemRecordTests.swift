@@ -133,6 +133,18 @@ struct SystemRecordTests {
         #expect(codes(send([(writing(value, usesReserve: true), 0)], to: cluster)) == [nil])
     }
 
+    @Test("a node creates no more records than its memory limit allows, except from the reserve")
+    func limit() throws {
+        let cluster = try Self.cluster { $0.limits.maxMemory = 4 << 20 }
+        let refused = (0...3000).first { number in
+            let request = SystemRecordRequest.write(
+                name: "r\(number)", value: [1], ifVersion: nil, ttl: .seconds(60))
+            return codes(send([(.systemRecord(request), 0)], to: cluster)) == [.overloaded]
+        }
+        #expect(refused == 2048)
+        #expect(codes(send([(writing("x", usesReserve: true), 0)], to: cluster)) == [nil])
+    }
+
     @Test("nothing is written while a member may run protocol version 7")
     func upgrade() {
         #expect(codes(send([(writing("x"), 0)], to: ThreeNodeCluster())) == [.notReady])

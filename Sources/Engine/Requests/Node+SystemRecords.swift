@@ -1,8 +1,12 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 
 /// Requests for system records, which run as atomic commands (design decision 0085).
 extension Node {
+    /// The bytes of the memory limit for each record that a node may hold; none can be evicted.
+    private static let memoryPerSystemRecord = 2048
+
     mutating func start(_ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?) {
         if let failure = failure(of: request) { return context.reply(.failure(failure), to: id) }
         guard context.requireClusterTime(id) else { return }
@@ -18,6 +22,13 @@ extension Node {
         guard topology.settings.version > 0 else {
             let cause = "jobs and idempotency keys work once all members are upgraded and running"
             return Failure(.notReady, cause: cause, outcome: .notApplied)
+        }
+        // Records are spread evenly, so this node's count stands for that of the owners.
+        let limit = (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
+        if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
+        {
+            let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"
+            return Failure(.overloaded, cause: cause, outcome: .notApplied)
         }
         guard request.key.bytes.count > Key.maxLength else { return nil }
         return Failure(.tooLarge, cause: "the record's name is too long", outcome: .notApplied)
