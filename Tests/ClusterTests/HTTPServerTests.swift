@@ -4,12 +4,12 @@ import Testing
 extension ClusterTests {
     @Suite("HTTP connections and reports")
     struct HTTPServer {
-        private static let body = Array(#"{"pattern":"needle"}"#.utf8)
+        private static let body = Array(#"{"word":"needle"}"#.utf8)
         private static let head = Array(
-            ("POST /v1/grep HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\n"
+            ("POST /v1/ingest HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\n"
                 + "Content-Length: \(body.count)\r\n\r\n").utf8)
 
-        /// Returns a connection on which the node waits for the body of a grep.
+        /// Returns a connection on which the node waits for the body of an ingest.
         private static func started(_ cluster: ProcessCluster) throws -> TCPSocket {
             let socket = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
             try socket.write(head)
@@ -43,7 +43,7 @@ extension ClusterTests {
                     let socket = try Self.started(cluster)
                     try socket.write(Self.body.dropLast(missing))
                     shutdown(socket.descriptor, Int32(SHUT_WR))
-                    #expect(try Self.rest(of: socket).contains("summary") == (missing == 0))
+                    #expect(try Self.rest(of: socket).contains(#""stored":1"#) == (missing == 0))
                 }
                 let socket = try Self.started(cluster)
                 let process = try cluster.process(0)
@@ -56,7 +56,7 @@ extension ClusterTests {
                 }
                 try socket.write(Self.body)
                 let response = try Self.rest(of: socket)
-                #expect(response.contains("connection: close") && response.contains("summary"))
+                #expect(response.contains("connection: close") && response.contains(#""stored":1"#))
             }
         }
 

@@ -38,6 +38,7 @@ final class HTTPExchange {
     }
 
     var hasStarted: Bool { handler != nil }
+    var isCancelledByHalfClose: Bool { handler?.isCancelledByHalfClose == true }
     /// Whether no further response will be written.
     var isFinished: Bool { call.isFinished || problem != nil }
 

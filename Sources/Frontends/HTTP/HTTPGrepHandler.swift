@@ -13,6 +13,8 @@ struct HTTPGrepHandler: HTTPHandler {
     /// The stream whose batch is being written; nil while the handler waits for a batch.
     private var stream: UInt64?
 
+    var isCancelledByHalfClose: Bool { true }
+
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {

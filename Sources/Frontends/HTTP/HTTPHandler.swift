@@ -14,6 +14,10 @@ protocol HTTPHandler {
     /// False to apply back-pressure: the session passes no body, and does not end it, meanwhile.
     var wantsBody: Bool { get }
 
+    /// Whether a half-close cancels the request. A server cannot tell it from a disconnect until it
+    /// writes, and a search may write nothing for a long time.
+    var isCancelledByHalfClose: Bool { get }
+
     /// Takes up to 64 KiB of a streamed body, decoded. The bytes are valid only during the call.
     mutating func receive(
         body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
@@ -52,6 +56,8 @@ extension HTTPHandler {
     {}
 
     var wantsBody: Bool { true }
+
+    var isCancelledByHalfClose: Bool { false }
 
     func receive(
         body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,

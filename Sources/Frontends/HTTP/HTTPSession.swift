@@ -33,6 +33,11 @@ package struct HTTPSession {
     /// False if the connection is closing, or is waiting for a login or for capacity.
     package var wantsInput: Bool { !isClosing && !login.isPending && !isThrottled }
 
+    /// Whether the request in progress is still answered after the client has half-closed.
+    package var repliesAfterHalfClose: Bool {
+        exchange?.isCancelledByHalfClose == false && !awaitsClient
+    }
+
     /// Whether `receive` must be called again when the node has capacity for more requests.
     package var isThrottled: Bool { exchange?.isThrottled == true }
 

@@ -290,10 +290,10 @@ final class ServerSession {
     var isWaiting: Bool { !(resp?.isIdle ?? true) || (rpc?.pendingRequests ?? 0) > 0 }
 
     /// Whether outstanding replies are still sent after the client has half-closed, as Redis
-    /// and HTTP clients expect. For RPC, GREP, blocking commands and an incomplete HTTP request, a
-    /// half-close is treated as a disconnect.
+    /// and HTTP clients expect. For RPC, greps, blocking commands and an incomplete HTTP request,
+    /// a half-close is treated as a disconnect.
     var repliesAfterHalfClose: Bool {
-        if let http { return http.hasRequest && !http.awaitsClient }
+        if let http { return http.repliesAfterHalfClose }
         return resp.map { !$0.isIdle && !$0.waitsForGrep && !$0.isBlocked } ?? false
     }
 
