@@ -22,7 +22,7 @@ struct SystemRecordTests {
     private func send(_ requests: [(Request, node: Int)], to cluster: ThreeNodeCluster)
         -> [Response]
     {
-        for test in cluster.nodes { test.node.effects = [] }
+        defer { for test in cluster.nodes { test.node.effects = [] } }
         for (number, (request, index)) in requests.enumerated() {
             let id = RequestID(session: 99, number: UInt64(number))
             let test = cluster.nodes[index]

@@ -60,7 +60,9 @@ struct RPCAccessTests {
         let allowed = try Request.Opcode.allCases.filter {
             try client.failure(of: Self.request($0, key: "other/a")) != .permissionDenied
         }
-        #expect(Set(allowed) == [.topology, .members, .grep, .grepNext, .grepCancel, .job])
+        // Ingest checks the key of each document, and rejects those outside the prefix.
+        #expect(
+            Set(allowed) == [.topology, .members, .grep, .grepNext, .grepCancel, .job, .ingest])
         #expect(try node.text(of: "other/a") == "needle theirs")
         for opcode in [Request.Opcode.atomic, .set, .get, .explain, .expire, .delete] {
             #expect(try client.failure(of: Self.request(opcode, key: "team/n")) == nil, "\(opcode)")
