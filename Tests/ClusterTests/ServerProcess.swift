@@ -112,15 +112,17 @@ func eventually<Value>(
 ) async throws -> Value {
     let clock = ContinuousClock()
     let end = clock.now + limit
-    var last = ""
+    var (last, isLate) = ("", false)
     repeat {
+        // The last poll begins after the deadline, because a busy test run may resume a task late.
+        isLate = clock.now >= end
         do {
             if let poll = try await poll() { return poll }
         } catch {
             last = ": \(error)"
         }
         try await Task.sleep(for: .milliseconds(20))
-    } while clock.now < end
+    } while !isLate
     throw HarnessError("not within \(limit): \(expectation)\(last)")
 }
 
