@@ -3,6 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import NodeTestSupport
 
 @Suite("Reply cache for commands whose proposer is lost (C6)")
 struct ReplyCacheTests {
@@ -97,5 +98,31 @@ struct ReplyCacheTests {
         #expect(isRevoked(cache) && cache.isRevoked(Self.id(2)) && !cache.isRevoked(Self.id(1)))
         cache.expire(now: .start + Self.retention)
         #expect(!isRevoked(cache))
+    }
+
+    @Test(
+        "a newer write does not let a replica acknowledge a revoked command",
+        arguments: [(false, .accepted), (true, .refused(.conflict))]
+            as [(Bool, WriteCoordinator.Reply)])
+    func overwritten(_ isRevoked: Bool, _ expected: WriteCoordinator.Reply) {
+        let (cluster, key) = (ThreeNodeCluster(), Key("k"))
+        let reply = cluster.nodes[0].node.withReplica { replica, context in
+            let ballot = context.clock.nextBallot(at: context.now.wall)
+            _ = key.bytes.withUnsafeBytes {
+                replica.handlePrepare(
+                    PaxosPrepareMessage(ballot), on: $0, Partition(of: key), &context)
+            }
+            if isRevoked { replica.replyCache.revoke(Self.id(1), now: context.now.instant) }
+            let newer = Record(key: key, version: context.clock.next(at: context.now.wall))
+            _ = replica.merge(newer.encoded(), expected: nil, &context)
+            var replies = ByteWriter()
+            ForwardedReplyCodec.write([1], to: Self.id(1), in: &replies)
+            let body = WriteMessage(expected: nil, ballot: ballot).encoded(
+                with: Record(key: key, version: ballot).encoded(), replies: replies.bytes)
+            return body.withUnsafeBytes {
+                replica.replicaWrite($0, epoch: context.epoch, maxValueSize: .max, &context)
+            }
+        }
+        #expect(reply == expected)
     }
 }

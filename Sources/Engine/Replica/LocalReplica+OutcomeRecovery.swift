@@ -50,9 +50,7 @@ extension LocalReplica {
         _ replies: UnsafeRawBufferPointer, of record: RecordView, _ context: borrowing NodeContext
     ) -> WriteCoordinator.Reply? {
         guard !replies.isEmpty else { return nil }
-        if replyCache.isAnyRevoked(in: replies),
-            store.find(record.key, store.hash(of: record))?.version ?? .zero < record.version
-        {
+        if replyCache.isAnyRevoked(in: replies), mayAcknowledge(record) {
             switch wasStored(record.version, in: record.partition, context) {
             case true?: break
             case false?: return .refused(.conflict)
@@ -61,6 +59,14 @@ extension LocalReplica {
         }
         replyCache.store(replies, of: record.version, now: context.now.instant)
         return nil
+    }
+
+    /// Whether `merge` could acknowledge a record for the first time. That includes an older record
+    /// under an open promise, which counts as applied and then overwritten.
+    private func mayAcknowledge(_ record: RecordView) -> Bool {
+        let hash = store.hash(of: record)
+        return store.find(record.key, hash)?.version ?? .zero < record.version
+            || promises.ballot(of: hash) == record.version
     }
 }
 
