@@ -148,6 +148,9 @@ extension ClusterTests {
                 }
                 #expect(try Self.metric(cluster, 0, "dropped_total") > 5)
                 #expect(try Self.metric(cluster, 0, "duplicated_total") > 0)
+                // Under this loss, a long pipeline of reads can take as long as their timeout.
+                try Self.read(cluster, 1, 0..<10)
+                try await Self.apply(cluster, [0, 1, 2], ["heal"])
                 try Self.read(cluster, 1, 0..<500)
                 #expect(!(0..<3).contains { cluster.log($0).contains("member-died") })
             }
