@@ -45,8 +45,8 @@ struct LineRange: Equatable {
         (self.first, self.last) = (first, last)
     }
 
-    /// Returns the value's number of lines and, unless it has none in the range, the numbers of
-    /// those lines and their offsets, which include the line feeds.
+    /// Returns the total number of lines, and the line numbers and byte range of the selected
+    /// lines, including their line feeds. The selection is nil if the range is past the end.
     func locate(in value: [UInt8])
         -> (total: Int, found: (numbers: ClosedRange<Int>, offsets: Range<Int>)?)
     {
