@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// A conjunction (`&&`) of JSON path predicates on one document. Each predicate is evaluated
 /// independently, so two predicates on an array may be satisfied by different elements.
 package struct JSONFilter: Hashable, Sendable {
-    private let paths: [JSONPath]
+    let paths: [JSONPath]
 
     /// The maximum number of predicates. Each one takes a pass over the document.
     package static let maxPaths = 16
