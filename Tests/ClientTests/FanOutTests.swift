@@ -146,11 +146,7 @@ struct FanOutTests {
     @Test("reads rotate the value request among owners that keep all values in memory")
     func rotation() async throws {
         try await withOwners(greeting: .welcome(keepsAllInMemory: true)) { client, cluster in
-            try await withThrowingDiscardingTaskGroup { group in
-                for _ in 0..<3 * 256 {
-                    group.addTask { _ = try await client.get(Self.key, consistency: .all) }
-                }
-            }
+            for _ in 0..<3 * 256 { _ = try await client.get(Self.key, consistency: .all) }
             for node in cluster.nodes {
                 #expect(frames(node).count { $0.body == .read(Self.key, wantsValue: true) } == 256)
             }

@@ -208,12 +208,15 @@ extension ClientEventLoop {
     }
 
     func flushAll() {
-        let links = dirty
-        dirty = []
-        for link in links {
+        readRotation = Int(fanOuts.nextID / PartitionOwnerLinks.callsPerRotation)
+        // Links that are marked dirty meanwhile are left for the next call.
+        let count = dirty.count
+        for index in 0..<count {
+            let link = dirty[index]
             link.isDirty = false
             if let connection = link.connection { flush(link, connection) }
         }
+        dirty.removeFirst(count)
     }
 
     /// Moves the batched replica reads and writes for this node into the connection's output

@@ -3,8 +3,7 @@ import GrepvineTransport
 import Synchronization
 
 /// The client's event loop: one thread that owns the poller, the connections and the topology.
-/// Calls arrive through a bounded mailbox and are completed from this thread, which blocks only in
-/// the poller.
+/// Calls arrive through a bounded mailbox, and the thread blocks only in the poller.
 final class ClientEventLoop: @unchecked Sendable {
     // Exclusivity checks are disabled on hot properties: one thread accesses them, without
     // re-entry.
@@ -35,18 +34,19 @@ final class ClientEventLoop: @unchecked Sendable {
     var random = SeededGenerator(seed: .random(in: .min ... .max))
     /// When to next check for expired call deadlines and connection timers; never after the
     /// earliest.
-    private var nextSweep = Instant.distantFuture
+    @safe @exclusivity(unchecked) private var nextSweep = Instant.distantFuture
     var links: [Address: NodeLink] = [:]
     var linksByToken: [UInt64: NodeLink] = [:]
     var lastToken: UInt64 = ClientEventLoop.wakeupToken
     @safe @exclusivity(unchecked) var lastRequestID: UInt64 = 0
-    var dirty: [NodeLink] = []
+    @safe @exclusivity(unchecked) var dirty: [NodeLink] = []
     let decoder: FrameDecoder
     let decompressor = BodyDecompressor()
     var writer = MsgpackWriter()
     /// The calls completed in this loop iteration. They are resumed together after the output has
     /// been flushed, so that the callers' threads are woken only once.
-    var completed: [(call: PendingCall, reply: PendingCall.Reply)] = []
+    @safe @exclusivity(unchecked) var completed: [Completion] = []
+    @safe @exclusivity(unchecked) private var completionBatches = CompletionBatches()
     /// The calls to route or reroute before the next poll.
     var backlog: [PendingCall] = []
     /// Scratch buffer for draining `submissions`. Its storage is swapped with the mailbox's to
@@ -72,6 +72,9 @@ final class ClientEventLoop: @unchecked Sendable {
     var clientTimestampsResumeAt = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
     @safe @exclusivity(unchecked) var ownerGroups = PartitionOwnerLinksCache()
+    /// Selects the owners that reads contact first. It changes only when the output is flushed, so
+    /// the reads of one loop iteration share frames and complete together.
+    @safe @exclusivity(unchecked) var readRotation = 0
     /// The earliest time at which a read may need hedging (rule R3).
     @safe @exclusivity(unchecked) var nextHedge = Instant.distantFuture
     /// Limits the share of reads that are hedged.
@@ -85,7 +88,9 @@ final class ClientEventLoop: @unchecked Sendable {
         decoder = FrameDecoder(limit: configuration.maxFrame)
         wakeup = try Wakeup()
         poller = try Poller()
-        submissions = Mailbox(capacity: max(1024, 2 * configuration.maxInFlight), wakeup: wakeup)
+        submissions = Mailbox(
+            capacity: max(1024, 2 * configuration.maxInFlight),
+            maxDeferred: CompletionBatch.maxDeferredCalls, wakeup: wakeup)
         // Effectively unbounded: a call is cancelled at most once, and each loop iteration drains
         // the mailbox.
         cancellations = Mailbox(capacity: 1 << 24, wakeup: wakeup)
@@ -122,7 +127,7 @@ final class ClientEventLoop: @unchecked Sendable {
     }
 
     private func runOnce() throws(SocketError) {
-        let due = min(nextSweep, nextHedge)
+        let due = min(nextSweep, nextHedge, completionBatches.nextDeadline)
         let timeout: Duration? = due == .distantFuture ? nil : due - now
         let count = try poller.wait(timeout: timeout)
         now = SystemClock.instant()
@@ -141,8 +146,9 @@ final class ClientEventLoop: @unchecked Sendable {
     }
 
     private func resumeCompleted() {
-        for (call, reply) in completed { call.complete(reply) }
-        completed.removeAll(keepingCapacity: true)
+        completionBatches.expire(at: now)
+        guard let batch = completionBatches.resume(&completed, submissions, at: now) else { return }
+        Task.detached { await batch.run() }
     }
 
     private func drainMailboxes() {
@@ -232,6 +238,8 @@ final class ClientEventLoop: @unchecked Sendable {
         // Fail the calls that the last output flush before shutdown left waiting to be rerouted.
         for call in backlog { finish(call, failure) }
         links = [:]
-        resumeCompleted()
+        completionBatches.expire(at: .distantFuture)
+        completed.resumeCallers()
+        completed = []
     }
 }

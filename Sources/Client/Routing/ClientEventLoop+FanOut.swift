@@ -85,7 +85,7 @@ extension ClientEventLoop {
             // A node that evicts values or spills them to disk must see reads to know which keys
             // are in use, so reads then go to the key's first owner, in any zone (rule E1).
             guard links.allSatisfy({ $0.keepsAllInMemory }) else { return group.preferred }
-            return level == .one ? group.nearest : group.order(for: fanOuts.nextID)
+            return level == .one ? group.nearest : group.order(rotatedBy: readRotation)
         }
         let usable = links.filter { canAccept(size, $0) }
         guard usable.count >= max(1, level.repliesNeeded(of: links.count)) else { return nil }

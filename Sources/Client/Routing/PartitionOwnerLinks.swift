@@ -15,6 +15,9 @@ struct OwnerContactOrder {
 
 /// The links to a partition's owners, computed once per topology.
 final class PartitionOwnerLinks {
+    /// The number of fan-outs after which reads move on to the next owner, to spread the load.
+    static let callsPerRotation: UInt64 = 256
+
     /// The owners in the topology's order of preference.
     let preferred: OwnerContactOrder
     /// The owners in the same order, but with those in the client's zone first.
@@ -39,10 +42,9 @@ final class PartitionOwnerLinks {
         }
     }
 
-    /// Returns the order in which the read with this ID contacts the owners. It is the same for all
-    /// partitions with these owners and rotates every 256 requests, so concurrent reads share batch
-    /// frames while the load is still spread over all owners.
-    func order(for id: UInt64) -> OwnerContactOrder { rotations[Int(id / 256) % rotations.count] }
+    /// Returns the order in which reads contact the owners after `count` rotations. It is the same
+    /// for all partitions with these owners, so concurrent reads share batch frames.
+    func order(rotatedBy count: Int) -> OwnerContactOrder { rotations[count % rotations.count] }
 }
 
 /// A lazily filled cache of the owner group of each partition.

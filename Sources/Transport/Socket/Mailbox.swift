@@ -1,18 +1,23 @@
 /// A bounded multi-producer, single-consumer message queue between threads. Wakeups are coalesced,
 /// and the consumer takes all pending messages with one lock acquisition by swapping arrays.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
-    // Sendable: `messages` and `isClosed` are accessed only under the lock.
+    // Sendable: the mutable properties are accessed only under the lock.
     @usableFromInline let lock = Lock()
     @usableFromInline var messages: [Message] = []
     @usableFromInline var isClosed = false
+    /// The number of `deferWakeups` calls that `endDeferral` has not matched yet.
+    @usableFromInline var deferrals = 0
     package let capacity: Int
+    /// The number of pending messages at which the consumer is woken even during a deferral.
+    package let maxDeferred: Int
     /// Wakes the consumer thread. Several mailboxes with the same consumer may share one wakeup.
     package let wakeup: Wakeup
 
     @inlinable
-    package init(capacity: Int, wakeup: Wakeup) {
+    package init(capacity: Int, maxDeferred: Int = 1, wakeup: Wakeup) {
         precondition(capacity > 0, "mailbox capacity must be positive, got \(capacity)")
         self.capacity = capacity
+        self.maxDeferred = maxDeferred
         self.wakeup = wakeup
     }
 
@@ -23,9 +28,26 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
         lock.lock()
         let fits = !isClosed && messages.count < capacity
         if fits { messages.append(message) }
+        let wakes = fits && (deferrals == 0 || messages.count >= maxDeferred)
         lock.unlock()
-        if fits { wakeup.signal() }
+        if wakes { wakeup.signal() }
         return fits
+    }
+
+    /// Lets messages accumulate without waking the consumer, until `maxDeferred` are pending or a
+    /// deferral ends. Deferrals may overlap, and each must be ended exactly once.
+    @inlinable
+    package func deferWakeups() { lock.withLock { deferrals += 1 } }
+
+    /// Ends one deferral, and wakes the consumer if messages are pending. It does so even if other
+    /// deferrals continue, so that a series of overlapping ones cannot delay a message for ever.
+    @inlinable
+    package func endDeferral() {
+        lock.lock()
+        deferrals -= 1
+        let wakes = !messages.isEmpty
+        lock.unlock()
+        if wakes { wakeup.signal() }
     }
 
     /// Moves all pending messages into `batch`, which must be empty; the mailbox reuses its

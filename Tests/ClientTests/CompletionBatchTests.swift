@@ -1,0 +1,129 @@
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineClient
+
+/// Tests that run each batch themselves. A batch that is not run stands for a blocked thread pool.
+@Suite("Completion batches", .timeLimit(.minutes(1)))
+struct CompletionBatchTests {
+    private let submissions: Mailbox<PendingCall>
+    private let deadline = Instant.start + CompletionBatch.timeout
+
+    init() throws {
+        submissions = try ClientEventLoop(ClientConfiguration(seeds: [])).submissions
+    }
+
+    private static func call() -> PendingCall {
+        PendingCall(.members, to: .anyNode(first: nil), timeout: .seconds(1), at: .start)
+    }
+
+    private func complete(_ calls: [PendingCall], in batches: inout CompletionBatches)
+        -> CompletionBatch?
+    {
+        let reply = PendingCall.Reply(result: .success(.members([])), connection: 7)
+        var completed: [Completion] = calls.map { ($0, reply) }
+        return batches.resume(&completed, submissions, at: .start)
+    }
+
+    private func begin(in batches: inout CompletionBatches) throws -> CompletionBatch {
+        let batch = complete([Self.call(), Self.call()], in: &batches)
+        return try #require(batch)
+    }
+
+    private func submit(_ count: Int) {
+        for _ in 0..<count { #expect(submissions.post(Self.call())) }
+    }
+
+    /// Returns the number of calls that the event loop would find, or nil if it is not woken.
+    private func drainIfWoken() throws -> Int? {
+        let poller = try Poller(capacity: 1)
+        try poller.add(submissions.wakeup.descriptor, token: 0, interest: .read)
+        guard try poller.wait(timeout: .zero) == 1 else { return nil }
+        submissions.wakeup.clear()
+        var calls: [PendingCall] = []
+        submissions.drain(into: &calls)
+        return calls.count
+    }
+
+    /// Returns whether the call already had its reply, which a later one cannot replace.
+    private func wasCompleted(_ call: PendingCall) async -> Bool {
+        call.complete(PendingCall.Reply(result: .failure(.taskCancelled)))
+        return await call.reply().connection == 7
+    }
+
+    @Test("the next calls of callers that were resumed together wake the event loop once")
+    func together() async throws {
+        var batches = CompletionBatches()
+        let calls = [Self.call(), Self.call(), Self.call()]
+        let batch = complete(calls, in: &batches)
+        submit(3)
+        #expect(try drainIfWoken() == nil)
+        await batch?.run()
+        for call in calls { #expect(await wasCompleted(call)) }
+        #expect(try drainIfWoken() == 3)
+        submit(1)
+        #expect(try drainIfWoken() == 1)
+        batches.expire(at: .start)
+        #expect(batches.nextDeadline == .distantFuture)
+    }
+
+    @Test("a single caller is resumed at once, and its next call is not deferred")
+    func single() async throws {
+        var batches = CompletionBatches()
+        let call = Self.call()
+        let batch = complete([call], in: &batches)
+        #expect(batch == nil)
+        #expect(await wasCompleted(call))
+        submit(1)
+        #expect(try drainIfWoken() == 1)
+    }
+
+    @Test("a full batch of calls is sent before all callers have run")
+    func full() throws {
+        var batches = CompletionBatches()
+        _ = try begin(in: &batches)
+        submit(CompletionBatch.maxDeferredCalls - 1)
+        #expect(try drainIfWoken() == nil)
+        submit(1)
+        #expect(try drainIfWoken() == CompletionBatch.maxDeferredCalls)
+    }
+
+    @Test("a later batch does not extend the wait of a call")
+    func overlapping() async throws {
+        var batches = CompletionBatches()
+        let first = try begin(in: &batches)
+        submit(1)
+        let second = try begin(in: &batches)
+        await first.run()
+        #expect(try drainIfWoken() == 1)
+        submit(1)
+        #expect(try drainIfWoken() == nil)
+        await second.run()
+        #expect(try drainIfWoken() == 1)
+    }
+
+    @Test("a blocked thread pool delays replies and calls once, and is bypassed until it recovers")
+    func blocked() async throws {
+        var batches = CompletionBatches()
+        let calls = [Self.call(), Self.call()]
+        let blocked = complete(calls, in: &batches)
+        submit(1)
+        #expect(batches.nextDeadline == deadline)
+        batches.expire(at: deadline)
+        for call in calls { #expect(await wasCompleted(call)) }
+        #expect(try drainIfWoken() == 1)
+
+        let later = [Self.call(), Self.call()]
+        let bypassed = complete(later, in: &batches)
+        #expect(bypassed == nil)
+        for call in later { #expect(await wasCompleted(call)) }
+
+        await blocked?.run()
+        batches.expire(at: deadline)
+        submit(1)
+        #expect(try drainIfWoken() == 1)
+        _ = try begin(in: &batches)
+        submit(1)
+        #expect(try drainIfWoken() == nil)
+    }
+}
