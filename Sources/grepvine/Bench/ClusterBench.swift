@@ -72,7 +72,9 @@ struct ClusterBench {
     private func measure(_ operation: BenchOperation) async throws -> [ClusterBenchResult] {
         var rounds = [[BenchRoundMeasurements]](repeating: [], count: modes.count)
         for number in 0..<values.integer("rounds") {
-            for (index, mode) in modes.enumerated() {
+            // A round leaves background work, such as indexing, so the order alternates too.
+            let order = Array(modes.enumerated())
+            for (index, mode) in number.isMultiple(of: 2) ? order : order.reversed() {
                 let seed = UInt64(values.integer("seed") + number)
                 let round = try await (mode == .proxy ? access.proxied : access).use {
                     try await workload.round(
