@@ -33,7 +33,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
-	upgrade-test bench bench-memory corpus \
+	upgrade-test bench bench-client bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	jobs-test clean
@@ -117,9 +117,14 @@ demo: deps ## start three nodes, load and search documents, kill one node and ad
 	GREPVINE_BINARY="$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)/grepvine" \
 		Scripts/demo.sh
 
-bench: bench-deps release ## benchmark one node against redis-server, then a three-node cluster
+bench: bench-deps release ## benchmark one node against redis-server, then run bench-client
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		Scripts/bench.sh $(BENCH_FLAGS)
+	@$(MAKE) --no-print-directory bench-client BENCH_FLAGS=
+
+bench-client: deps release ## compare the Swift client's direct and proxied calls (3 min); OLD=path
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		bench/client.py $(if $(OLD),--old "$(OLD)") $(BENCH_FLAGS)
 
 corpus: ## download a 450 MB grep corpus into CORPUS
 	bench/corpus.sh "$(CORPUS)"

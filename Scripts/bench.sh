@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Benchmarks one node against redis-server, then a three-node cluster with proxied and direct
-# routing. The servers run on the first core and the load generator on the last. Each figure is the
-# median of several rounds. Arguments are passed to `grepvine bench`.
+# Benchmarks one node against redis-server. The servers run on the first core and the load generator
+# on the last. Each figure is the median of several rounds. Arguments are passed to
+# `grepvine bench`.
 # To save the results: make bench | tee bench/results/NAME.txt
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source Scripts/cluster.sh
 
 last_core=$(($(nproc) - 1))
-base=$(free_ports "${BENCH_PORT:-27946}" 10)
+base=$(free_ports "${BENCH_PORT:-27946}" 4)
 
 measure() { taskset -c "$last_core" timeout 900 "$grepvine" bench "$@"; }
 
@@ -25,20 +25,3 @@ await 30 is_ready $((base + 3))
 printf '\n== one server: redis-server on %s, then grepvine on %s\n' "$base" $((base + 2))
 measure --resp "127.0.0.1:$base,127.0.0.1:$((base + 2))" --pipeline 1,16,64 \
     --server-pid "${pids[redis]},${pids[single]}" "$@"
-stop redis
-stop single
-
-seeds="127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2)),127.0.0.1:$((base + 3))"
-for node in 1 2 3; do
-    start "n$node" taskset -c 0 "$grepvine" serve --name "n$node" --cluster bench --expect 3 \
-        --seeds "$seeds" --port $((base + node)) --resp-port $((base + node + 3)) \
-        --http-port $((base + node + 6)) --max-memory 2g
-done
-for node in 1 2 3; do await 30 is_ready $((base + node + 6)); done
-# With 16 clients the core has idle time and network hops dominate; with 50, CPU time dominates.
-for clients in 16 50; do
-    printf '\n== three nodes on one core, QUORUM, %s concurrent requests: proxied, then direct\n' \
-        "$clients"
-    measure --server "$seeds" --mode both --consistency quorum --keys 100000 \
-        --clients "$clients" "$@"
-done

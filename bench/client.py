@@ -1,0 +1,162 @@
+#!/usr/bin/env python3
+"""Compares the p95 latency of the Swift client's direct and proxied QUORUM calls on three nodes.
+
+It measures on loopback, where a single node is a second baseline, and with 1 ms of delay each way
+on every link, including the client's. The nodes share one core and the client runs on another.
+Every round measures each case for a second, in alternating order. With --old, a previous binary
+runs the same cases as client and as nodes. The exit code is 1 if a call fails.
+"""
+
+import argparse
+import collections
+import contextlib
+import json
+import os
+import pathlib
+import statistics
+import subprocess
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "Scripts" / "http-test"))
+import delayed_link  # noqa: E402
+import harness  # noqa: E402
+
+KEYS = 100_000
+DELAY = 0.001
+# The fraction by which the direct p95 must be below the proxied one.
+PROXY_GOALS = {"loopback": 0.15, "delayed": 0.40}
+# The multiple of a single node's p95 below which the direct p95 must stay.
+SINGLE_NODE_GOALS = {"get": 2, "set": 3}
+CORES = sorted(os.sched_getaffinity(0))
+
+
+class Cluster:
+    """Nodes of one binary that hold the benchmark's keys. `stack` stops them."""
+
+    def __init__(self, stack, binary, size, host):
+        ports = harness.free_ports(3 * size)
+        self.binary, self.seeds = binary, ",".join(f"{host}:{port}" for port in ports[::3])
+        flags = ["--listen", "0.0.0.0", "--advertise", host, "--insecure", "--max-memory", "1g"]
+        flags += ["--seeds", self.seeds, "--expect", str(size)] if size > 1 else ["--replicas", "1"]
+        nodes = [harness.Node(f"n{ports[3 * i]}", ports[3 * i:3 * i + 3], flags)
+                 for i in range(size)]
+        harness.BINARY = binary
+        os.sched_setaffinity(0, CORES[:1])
+        for node in nodes:
+            stack.callback(node.kill)
+            node.start()
+        os.sched_setaffinity(0, CORES[-1:])
+        harness.wait_until("the cluster is healthy", lambda: nodes[0].tool("status")[0] == 0)
+        self.bench("get", "direct", 16)
+
+    def bench(self, test, mode, calls, *flags):
+        """Returns the result of one round, which loads the keys first unless `flags` forbid it."""
+        code, output = harness.run(
+            self.binary, "bench", "--server", self.seeds, "--consistency", "quorum", "--keys", KEYS,
+            "--keep-keys", "--test", test, "--mode", mode, "--clients", calls, "--rounds", 1,
+            "--seconds", 1, "--json", *flags, timeout=120)
+        if code:
+            raise SystemExit(f"{mode} {test} with {calls} concurrent calls failed:\n{output}")
+        return json.loads(output)[0]
+
+
+def start(stack, link, binaries):
+    """Returns the cluster and the routing mode of each case, by build and column."""
+    host = "127.0.0.1"
+    if link == "delayed":
+        os.sched_setaffinity(0, CORES)
+        stack.enter_context(delayed_link.delayed_link(DELAY))
+        print(f"(measured delay each way: {delayed_link.one_way_delay() * 1000:.2f} ms)")
+        host = delayed_link.MIRROR
+    cases = {}
+    for build, binary in binaries.items():
+        cluster = Cluster(stack, binary, 3, host)
+        cases |= {(build, mode): (cluster, mode) for mode in ("proxy", "direct")}
+        if link == "loopback" and build == "new":
+            cases[build, "single"] = Cluster(stack, binary, 1, host), "direct"
+    return cases
+
+
+def measure(cases, test, options):
+    """Returns the median p95 in µs of each case, by the number of concurrent calls."""
+    samples = {calls: collections.defaultdict(list) for calls in options.calls}
+    # A round covers all rows, so that a disturbance of a few seconds affects one sample of each.
+    for number in range(options.rounds):
+        for calls in options.calls:
+            for name, (cluster, mode) in list(cases.items())[::-1 if number % 2 else 1]:
+                result = cluster.bench(test, mode, calls, "--skip-load", "--seed", number + 1)
+                samples[calls][name].append(result["p95Nanoseconds"] / 1000)
+    return {calls: {name: statistics.median(values) for name, values in row.items()}
+            for calls, row in samples.items()}
+
+
+def columns(link, test, p95):
+    """Returns the cells of a row after its name, and whether each of its goals is met."""
+    def compared(build):
+        proxy, direct = p95[build, "proxy"], p95[build, "direct"]
+        return [f"{proxy:,.0f}", f"{direct:,.0f}", f"{direct / proxy - 1:+.0%}"]
+
+    def verdict(goal, is_met):
+        verdicts.append(is_met)
+        return f"{goal} {'met' if is_met else 'MISSED'}"
+
+    verdicts, direct, goal = [], p95["new", "direct"], PROXY_GOALS[link]
+    cells = compared("new") + [verdict(f"{-goal:.0%}", direct <= p95["new", "proxy"] * (1 - goal))]
+    if single := p95.get(("new", "single")):
+        limit = SINGLE_NODE_GOALS[test]
+        cells += [f"{single:,.0f}", f"{direct / single:.2f}",
+                  verdict(f"<{limit}", direct < single * limit)]
+    else:
+        cells += ["-"] * 3
+    return cells + (compared("old") if ("old", "direct") in p95 else []), verdicts
+
+
+def print_row(link, *cells):
+    widths = [5, 6, 8, 8, 8, 13, 8, 7, 11, 11, 12, 8]
+    print(f"{link:<8}" + "".join(f"{cell:>{width}}" for cell, width in zip(cells, widths)),
+          flush=True)
+
+
+def enter_network_namespace():
+    """Restarts this program in a network namespace that has only a loopback device."""
+    if "IN_BENCH_NAMESPACE" not in os.environ:
+        os.environ["IN_BENCH_NAMESPACE"] = "1"
+        user = ["--map-root-user"] if os.geteuid() else []
+        os.execvp("unshare", ["unshare", "--net", *user, sys.executable, *sys.argv])
+    os.environ["PATH"] += ":/usr/sbin:/sbin"
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True, timeout=10)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--old", help="a previous grepvine binary")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--calls", type=int, nargs="+", default=[1, 4, 16, 50, 200])
+    parser.add_argument("--tests", nargs="+", choices=["get", "set"], default=["get", "set"])
+    parser.add_argument("--links", nargs="+", choices=list(PROXY_GOALS), default=list(PROXY_GOALS))
+    options = parser.parse_args()
+    enter_network_namespace()
+    binaries = {"new": harness.BINARY}
+    if options.old:
+        binaries["old"] = os.path.abspath(options.old)
+    print(f"p95 in µs at QUORUM, {KEYS:,} keys of 64 bytes, medians of {options.rounds} × 1 s")
+    print_row("link", "test", "calls", "proxy", "direct", "change", "goal", "1 node", "ratio",
+              "goal", *(["old proxy", "old direct", "change"] if options.old else []))
+    verdicts = []
+    with tempfile.TemporaryDirectory(prefix="grepvine-client-") as directory:
+        os.chdir(directory)
+        for link in options.links:
+            with contextlib.ExitStack() as stack:
+                cases = start(stack, link, binaries)
+                for test in options.tests:
+                    for calls, p95 in measure(cases, test, options).items():
+                        cells, met = columns(link, test, p95)
+                        print_row(link, test, calls, *cells)
+                        verdicts += met
+    print(f"{sum(verdicts)} of {len(verdicts)} goals met")
+
+
+if __name__ == "__main__":
+    main()
