@@ -100,7 +100,7 @@ private final class GrepExecution {
     private let timeout: Duration
     private let session: Session?
     private var state = State.unopened
-    private var hits: [DocumentHit] = []
+    private var hits = HitList()
     private var next = 0
     private var summary: GrepSummary?
     /// The stream number on the node and the token of its connection, while the stream is open.
@@ -118,9 +118,10 @@ private final class GrepExecution {
     func next() async throws(Failure) -> GrepEvent? {
         while true {
             if next < hits.count {
+                let hit = hits[next]
                 next += 1
-                session?.record(hits[next - 1])
-                return .hit(hits[next - 1])
+                session?.record(hit)
+                return .hit(hit)
             }
             if let last = summary {
                 summary = nil

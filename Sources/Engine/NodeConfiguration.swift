@@ -219,7 +219,7 @@ public struct NodeLimits: Sendable {
     /// incomplete. Default: nil, for no limit.
     public var maxSearchBytes: Int?
     /// Maximum documents in one batch from a replica. Batches to clients hold twice as many.
-    package var searchBatchSize = 128
+    package var searchBatchSize = 1024
 
     public init() {}
 }

@@ -20,7 +20,7 @@ package struct NewerVersion: Hashable, Sendable {
     }
 }
 
-extension DocumentHit {
+extension HitList.Entry {
     /// Whether this result of a confirmation only withdraws the hits of older versions.
-    package var isRetraction: Bool { matchingLines == 0 }
+    package var isRetraction: Bool { totals.matchingLines == 0 }
 }

@@ -25,6 +25,7 @@ package struct SearchScheduler {
         var workTime = Duration.zero
         /// The time of the last report sent for this search.
         var lastReportTime: Instant
+        var batchLimit: BatchLimit
     }
 
     /// One scan whose first batch is delivered to several identical searches.
@@ -81,7 +82,7 @@ package struct SearchScheduler {
         let key = SharingKey(task)
         var subscriber = Subscriber(
             task: task, deadline: now + task.timeout, scan: latestScans[key] ?? 0, isShared: true,
-            lastReportTime: now)
+            lastReportTime: now, batchLimit: BatchLimit(maximum: task.maxBatchDocuments))
         if !join(subscriber.scan, task) {
             lastScanID += 1
             let predecessor = scans[subscriber.scan].flatMap {
@@ -222,6 +223,7 @@ extension SearchScheduler {
                 search = started
             } else {
                 search = try SnapshotSearch(scan.task)
+                search.limitBatches(to: BatchLimit(maximum: scan.task.maxBatchDocuments).documents)
             }
         } catch {
             // The pattern does not compile here although it did on the coordinator, so the two
@@ -276,6 +278,9 @@ extension SearchScheduler {
         var search = subscribers[id]!.search.take()!
         let deadline = subscribers[id]!.deadline
         let start = clock()
+        let delay = start - subscribers[id]!.lastReportTime
+        subscribers[id]!.batchLimit.record(delay: delay)
+        search.limitBatches(to: subscribers[id]!.batchLimit.documents)
         let report = search.report(
             shouldStop: { clock() >= deadline || isCancelled(id) },
             shouldYield: { clock() >= start + Self.timeSlice })

@@ -91,7 +91,7 @@ package enum SearchState: UInt8, Sendable {
 /// One batch of a search's hits, in key order, with the search's status.
 package struct SearchResultBatch: Sendable {
     package var id: UInt64
-    package var hits: [DocumentHit]
+    package var hits: HitList
     package var state: SearchState
     /// Work statistics. Set only in the final report.
     package var work = SearchStats()
@@ -110,7 +110,7 @@ package struct SearchResultBatch: Sendable {
         SearchResultBatch(id: id, state: state)
     }
 
-    package init(id: UInt64, hits: [DocumentHit] = [], state: SearchState) {
+    package init(id: UInt64, hits: HitList = [], state: SearchState) {
         self.id = id
         self.hits = hits
         self.state = state

@@ -24,7 +24,7 @@ package struct SnapshotSearch {
     private var documents = 0
 
     /// The target size of one batch, in bytes.
-    private static let batchBytes = 64 << 10
+    private static let batchBytes = 256 << 10
     /// A scan of at most this many bytes is too cheap to be worth replacing with key-order
     /// iteration.
     private static let minBytesForKeyOrder = 4 << 20
@@ -96,9 +96,8 @@ package struct SnapshotSearch {
             if shouldStop() { return finalReport(.timedOut, batch.hits) }
             let candidate = scanner.found[nextDocument]
             nextDocument += 1
-            let hit = makeHit(candidate)
+            addHit(of: candidate, to: &batch)
             if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
-            if let hit { add(hit, to: &batch) }
             if candidate.record.holdsElements, shouldYield() { break }
         }
         if nextDocument >= scanner.found.count || limitReached {
@@ -116,17 +115,17 @@ package struct SnapshotSearch {
             if shouldStop() { return finalReport(.timedOut, batch.hits) }
             let newer = versions[nextDocument]
             nextDocument += 1
-            var hit: DocumentHit?
+            let count = batch.hits.count
             if let location = newer.location {
                 guard let record = scanner.record(at: location) else {
                     return .rejection(task.id, .unavailable)
                 }
                 if task.isInScope(record, scanner.selector), scanner.mayMatch(record) {
-                    hit = search(record)
+                    search(record, into: &batch)
                 }
                 if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             }
-            add(hit ?? newer.retraction, to: &batch)
+            if batch.hits.count == count { add(newer.retraction, to: &batch) }
             if shouldYield() { break }
         }
         guard nextDocument < versions.count else { return finalReport(.complete, batch.hits) }
@@ -153,20 +152,25 @@ package struct SnapshotSearch {
         return copy
     }
 
-    private struct Batch {
-        var hits: [DocumentHit] = []
-        var size = 0
+    /// Sets the maximum number of documents in the following batches.
+    mutating func limitBatches(to documents: Int) { task.maxBatchDocuments = documents }
 
+    private struct Batch {
+        var hits = HitList()
         let maxHits: Int
 
-        var isFull: Bool { size >= SnapshotSearch.batchBytes || hits.count >= maxHits }
+        var isFull: Bool { hits.isFull(maxBytes: SnapshotSearch.batchBytes, maxHits: maxHits) }
     }
 
-    private mutating func add(_ hit: DocumentHit, to batch: inout Batch) {
-        matchingLines += hit.matchingLines
-        documents += 1
-        batch.size += hit.size
+    private mutating func add(_ hit: DocumentHit?, to batch: inout Batch) {
+        guard let hit, !scanner.matcher.isStopped else { return }
         batch.hits.append(hit)
+        countLastHit(of: batch)
+    }
+
+    private mutating func countLastHit(of batch: borrowing Batch) {
+        matchingLines += batch.hits.entries[batch.hits.count - 1].totals.matchingLines
+        documents += 1
     }
 
     /// Whether this node alone has found more results than the query's cluster-wide limit, so that
@@ -186,27 +190,26 @@ package struct SnapshotSearch {
         return min(task.maxBatchDocuments, max(limit + 1, documents))
     }
 
-    private func finalReport(_ state: SearchState, _ hits: [DocumentHit] = []) -> SearchResultBatch
-    {
+    private func finalReport(_ state: SearchState, _ hits: HitList = []) -> SearchResultBatch {
         var report = SearchResultBatch(id: task.id, hits: hits, state: state)
         report.work = scanner.work
         return report
     }
 
-    /// Builds the hit of a matching document. Count-only queries reuse the line count from the
-    /// scan.
-    private mutating func makeHit(_ candidate: DocumentScanner.MatchedDocument) -> DocumentHit? {
+    /// Adds the hit of a matching document. Count-only queries reuse the line count from the scan.
+    private mutating func addHit(
+        of candidate: DocumentScanner.MatchedDocument, to batch: inout Batch
+    ) {
         let record = candidate.record
-        guard !hasExpired(record) else { return nil }
+        guard !hasExpired(record) else { return }
         if record.holdsElements {
-            return scanner.searchCollection(record, for: task, wasScanned: true)
+            return add(scanner.searchCollection(record, for: task, wasScanned: true), to: &batch)
         }
-        let (key, version) = (Key(Array(record.key)), record.version)
-        if task.query.requiresMatchingLine, scanner.matcher.needsOnlyLineCount(record.value) {
-            return DocumentHit(key: key, version: version, matchingLines: candidate.lineCount)
-        }
-        return scanner.matcher.search(
-            record.value.bytes, key: key, version: version, after: task.position)
+        guard task.query.requiresMatchingLine, scanner.matcher.needsOnlyLineCount(record.value)
+        else { return search(record, into: &batch) }
+        batch.hits.append(
+            key: record.key, version: record.version, matchingLines: candidate.lineCount)
+        countLastHit(of: batch)
     }
 
     /// Checks expiry again, because a task that joined a shared scan may have a later time than the
@@ -279,9 +282,8 @@ extension SnapshotSearch {
             let isMatch = item.isKnownMatch || scanner.mayMatch(item.record)
             if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             guard isMatch, !hasExpired(item.record) else { continue }
-            let hit = search(item.record)
+            search(item.record, into: &batch)
             if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
-            if let hit { add(hit, to: &batch) }
         }
         guard iterator.visitedBytes > maxIteratedBytes else {
             self.iterator = iterator
@@ -293,17 +295,14 @@ extension SnapshotSearch {
             ? nil : SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 
-    private mutating func search(_ record: RecordView) -> DocumentHit? {
+    /// Searches a document and adds its hit, if it has one and the search was not stopped.
+    private mutating func search(_ record: RecordView, into batch: inout Batch) {
         if record.holdsElements {
-            return scanner.searchCollection(record, for: task, wasScanned: false)
+            return add(scanner.searchCollection(record, for: task, wasScanned: false), to: &batch)
         }
-        return scanner.matcher.search(
-            record.value.bytes, key: Key(Array(record.key)), version: record.version,
-            after: task.position)
+        let isHit = scanner.matcher.search(
+            record.value.bytes, key: record.key, version: record.version, after: task.position,
+            into: &batch.hits)
+        if isHit { countLastHit(of: batch) }
     }
-}
-
-extension DocumentHit {
-    /// The approximate size of the hit in a reply, in bytes.
-    package var size: Int { lines.reduce(key.bytes.count + 64) { $0 + $1.text.count + 32 } }
 }

@@ -6,9 +6,11 @@ struct HitLineIterator {
     let isInverted: Bool
     /// The start offset of the next line to examine.
     private var index = 0
-    /// One byte offset in each matching line of the current batch, which ends at `searchedEnd`.
-    private var matchOffsets: [Int] = []
-    private var nextMatchIndex = 0
+    /// A byte offset in the next matching line of the current batch, which ends at `searchedEnd`.
+    private var nextOffset: Int?
+    /// The offsets in the batch's other matching lines, in descending order. Most batches have
+    /// none, so a small document needs no allocation.
+    private var laterOffsets: [Int] = []
     private var searchedEnd = 0
 
     init(isInverted: Bool) { self.isInverted = isInverted }
@@ -32,7 +34,7 @@ struct HitLineIterator {
                 index = bytes.count
                 return nil
             }
-            nextMatchIndex += 1
+            nextOffset = laterOffsets.popLast()
             let end = unsafe bytes.lineFeed(from: offset, to: bytes.count)
             index = end + 1
             if !isInverted { return line..<end }
@@ -53,10 +55,8 @@ struct HitLineIterator {
             return count
         }
         while count < limit, searchedEnd < bytes.count {
-            matchOffsets.removeAll(keepingCapacity: true)
-            searchedEnd = unsafe finder.appendMatches(
-                in: bytes, from: searchedEnd, to: &matchOffsets)
-            count += matchOffsets.count
+            unsafe searchBatch(in: bytes, &finder)
+            count += finder.spareOffsets.count
         }
         return min(count, limit)
     }
@@ -65,13 +65,23 @@ struct HitLineIterator {
     private mutating func nextMatch(
         in bytes: UnsafeRawBufferPointer, _ finder: inout LineFinder
     ) -> Int? {
-        while nextMatchIndex == matchOffsets.count {
-            guard searchedEnd < bytes.count else { return nil }
-            matchOffsets.removeAll(keepingCapacity: true)
-            nextMatchIndex = 0
-            searchedEnd = unsafe finder.appendMatches(
-                in: bytes, from: searchedEnd, to: &matchOffsets)
+        while nextOffset == nil, searchedEnd < bytes.count {
+            unsafe searchBatch(in: bytes, &finder)
+            nextOffset = finder.spareOffsets.first
+            if finder.spareOffsets.count > 1 {
+                laterOffsets.append(contentsOf: finder.spareOffsets.dropFirst().reversed())
+            }
         }
-        return matchOffsets[nextMatchIndex]
+        return nextOffset
+    }
+
+    /// Searches some more lines, and leaves an offset in each matching one in `spareOffsets`.
+    private mutating func searchBatch(in bytes: UnsafeRawBufferPointer, _ finder: inout LineFinder)
+    {
+        var offsets: [Int] = []
+        swap(&offsets, &finder.spareOffsets)
+        if !offsets.isEmpty { offsets.removeAll(keepingCapacity: true) }
+        searchedEnd = unsafe finder.appendMatches(in: bytes, from: searchedEnd, to: &offsets)
+        swap(&offsets, &finder.spareOffsets)
     }
 }

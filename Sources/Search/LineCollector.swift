@@ -4,13 +4,15 @@ import GrepvineDistCore
 /// `collect` may be called again with more lines appended to the document, and resumes where it
 /// stopped.
 struct LineCollector {
-    private(set) var lines: [DocumentHit.Line] = []
+    /// The lines collected, as a block of `HitLineCodec`.
+    var block: [UInt8] = []
     private(set) var hits = 0
     /// The total number of matches in the hit lines.
     private(set) var matches = 0
     /// The number of after-context lines still to be added for the last hit.
     private(set) var pendingContext = 0
-    private let query: GrepQuery
+    private let contextBefore: Int
+    private let contextAfter: Int
     private var hitLines: HitLineIterator
     /// The offset of the first line not yet collected or skipped. `lineNumber` is that line's
     /// 1-based number.
@@ -22,10 +24,11 @@ struct LineCollector {
     /// The end offset of the after-context that earlier pages returned.
     private var shownContextEnd = 0
 
-    init(_ query: GrepQuery, after position: GrepPosition? = nil) {
-        self.query = query
+    init(_ query: borrowing GrepQuery, afterLine line: Int = 0) {
+        contextBefore = query.contextBefore
+        contextAfter = query.contextAfter
         hitLines = HitLineIterator(isInverted: query.options.inverted)
-        resumeLine = position?.line ?? 0
+        resumeLine = line
     }
 
     mutating func collect(
@@ -43,8 +46,8 @@ struct LineCollector {
             while index < line.lowerBound { unsafe addContext(of: bytes, &finder) }
             unsafe add(line, of: bytes, isMatch: true, &finder)
             hits += 1
-            matches += lines[lines.count - 1].matches.count
-            pendingContext = query.contextAfter
+            if !hitLines.isInverted { matches += finder.spans.count }
+            pendingContext = contextAfter
         }
         while pendingContext > 0, index < bytes.count {
             unsafe addTrailing(of: bytes, isPastLimit: hits == limit, &finder)
@@ -54,7 +57,9 @@ struct LineCollector {
 
     /// Removes and returns the lines collected since the last call.
     mutating func takeLines() -> [DocumentHit.Line] {
-        defer { lines.removeAll(keepingCapacity: true) }
+        defer { block.removeAll(keepingCapacity: true) }
+        let lines = unsafe block.withUnsafeBytes { unsafe HitLineCodec.decode($0) }
+        guard let lines else { preconditionFailure("the collected lines are malformed") }
         return lines
     }
 
@@ -70,7 +75,7 @@ struct LineCollector {
         }
         index = skipLines(resumeLine, from: 0)
         lineNumber = resumeLine + 1
-        shownContextEnd = skipLines(query.contextAfter, from: index)
+        shownContextEnd = skipLines(contextAfter, from: index)
     }
 
     /// Adds one context line after a hit. Once the maximum number of hits is reached, a context
@@ -82,7 +87,7 @@ struct LineCollector {
         let end = unsafe bytes.lineFeed(from: index, to: bytes.count)
         let isMatch = unsafe finder.matches(bytes, lineFrom: index, to: end)
         unsafe add(
-            index..<end, of: bytes, isMatch: isMatch != query.options.inverted, &finder)
+            index..<end, of: bytes, isMatch: isMatch != hitLines.isInverted, &finder)
     }
 
     private mutating func addContext(
@@ -98,14 +103,15 @@ struct LineCollector {
         _ line: Range<Int>, of bytes: UnsafeRawBufferPointer, isMatch: Bool,
         _ finder: inout LineFinder
     ) {
-        let matches =
-            unsafe isMatch == query.options.inverted
-            ? [] : finder.spans(in: bytes, from: line.lowerBound, to: line.upperBound)
-        lines.append(
-            DocumentHit.Line(
-                number: lineNumber, offset: line.lowerBound,
-                text: unsafe Array(UnsafeRawBufferPointer(rebasing: bytes[line])),
-                isMatch: isMatch, matches: matches, hasLineFeed: line.upperBound < bytes.count))
+        let hasSpans = isMatch != hitLines.isInverted
+        if hasSpans {
+            unsafe finder.findSpans(in: bytes, from: line.lowerBound, to: line.upperBound)
+        }
+        unsafe HitLineCodec.append(
+            number: lineNumber, offset: line.lowerBound,
+            text: UnsafeRawBufferPointer(rebasing: bytes[line]), isMatch: isMatch,
+            matches: hasSpans ? finder.spans : [], hasLineFeed: line.upperBound < bytes.count,
+            to: &block)
         lineNumber += 1
         index = min(line.upperBound + 1, bytes.count)
     }
@@ -114,7 +120,7 @@ struct LineCollector {
     /// returned.
     private func contextStart(of line: Int, in bytes: UnsafeRawBufferPointer) -> Int {
         var start = line
-        var wanted = query.contextBefore
+        var wanted = contextBefore
         let first = max(index, shownContextEnd)
         while wanted > 0, start > first {
             start = unsafe bytes.lineStart(of: start - 1, from: first)

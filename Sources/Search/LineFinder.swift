@@ -53,6 +53,10 @@ struct LineFinder: Sendable {
     private var candidateLines = 0
     private var prefilteredBytes = 0
     private var poller = CancellationPoller()
+    /// Storage that `HitLineIterator` reuses for every document.
+    var spareOffsets: [Int] = []
+    /// The result of the last call of `findSpans`.
+    private(set) var spans: [Range<Int>] = []
 
     /// Work counters of the automata, for tests of the complexity bounds.
     struct Work: Hashable, Sendable {
@@ -274,23 +278,21 @@ struct LineFinder: Sendable {
         return nil
     }
 
-    /// Returns the match ranges in the line `start..<lineEnd`, relative to `start`.
-    mutating func spans(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to lineEnd: Int
-    ) -> [Range<Int>] {
+    /// Sets `spans` to the match ranges in the line `start..<lineEnd`, relative to `start`.
+    mutating func findSpans(in bytes: UnsafeRawBufferPointer, from start: Int, to lineEnd: Int) {
         // A carriage return that belongs to the line terminator is never part of a match.
         let hasReturn = unsafe endsLinesWithCRLF && lineEnd > start && bytes[lineEnd - 1] == 13
         let end = hasReturn ? lineEnd - 1 : lineEnd
         if case .literal(let literal, let scanner) = strategy {
-            var spans: [Range<Int>] = []
+            spans.removeAll(keepingCapacity: true)
             var index = start
             while let offset = unsafe scanner.first(in: bytes, from: index, to: end) {
                 spans.append(offset - start..<offset - start + literal.bytes.count)
                 index = offset + literal.bytes.count
             }
-            return spans
+            return
         }
         if spanFinder == nil { spanFinder = MatchSpanFinder(automaton) }
-        return unsafe spanFinder?.spans(in: bytes, from: start, to: end, &poller) ?? []
+        spans = unsafe spanFinder?.spans(in: bytes, from: start, to: end, &poller) ?? []
     }
 }

@@ -22,8 +22,8 @@ extension LineMatcher {
             var ranges: [Range<Int>] = []
             while let line = unsafe lines.next(in: bytes, &finder) {
                 let start = line.lowerBound
-                let spans = unsafe finder.spans(in: bytes, from: start, to: line.upperBound)
-                ranges += spans.map { start + $0.lowerBound..<start + $0.upperBound }
+                unsafe finder.findSpans(in: bytes, from: start, to: line.upperBound)
+                ranges += finder.spans.map { start + $0.lowerBound..<start + $0.upperBound }
             }
             return ranges
         }

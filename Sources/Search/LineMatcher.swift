@@ -14,7 +14,9 @@ package struct LineMatcher: Sendable {
     let jsonFilter: JSONFilter?
     var finder: LineFinder
     /// The pagination position, if earlier pages returned part of the current document.
-    private var position: GrepPosition?
+    private var position: (line: Int, matchingLines: Int)?
+    /// The lines found in the current document, as a block of `HitLineCodec`.
+    private var block: [UInt8] = []
 
     package init(_ query: GrepQuery) throws(PatternError) {
         self.query = query
@@ -43,17 +45,41 @@ package struct LineMatcher: Sendable {
         return isHit && jsonFilter?.matches(document) ?? true
     }
 
-    /// Returns the hits of one document in the query's output mode, or nil if there are none after
-    /// `position`.
+    /// Appends the hit of one document in the query's output mode to `hits`, without allocating.
+    /// Returns false, and appends nothing, if there is none after `position` or the search was
+    /// stopped.
+    package mutating func search(
+        _ document: RawSpan, key: UnsafeRawBufferPointer, version: Version,
+        after position: GrepPosition?, into hits: inout HitList
+    ) -> Bool {
+        self.position = unsafe Self.progress(in: key, at: position)
+        defer { self.position = nil }
+        let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }
+        guard let totals, !isStopped, jsonFilter?.matches(document) ?? true else { return false }
+        let isValid = unsafe block.withUnsafeBytes {
+            unsafe hits.append(key: key, version: version, totals, lines: $0)
+        }
+        precondition(isValid, "the collected lines are malformed")
+        return true
+    }
+
+    /// Returns the hit of one document, or nil if there is none after `position`.
     package mutating func search(
         _ document: RawSpan, key: Key, version: Version, after position: GrepPosition? = nil
     ) -> DocumentHit? {
-        self.position = position?.key == key ? position : nil
-        defer { self.position = nil }
-        let hit = unsafe document.withUnsafeBytes { bytes in
-            unsafe search(bytes, key: key, version: version)
+        var hits = HitList()
+        _ = unsafe key.bytes.withUnsafeBytes {
+            unsafe search(document, key: $0, version: version, after: position, into: &hits)
         }
-        return hit == nil || jsonFilter?.matches(document) ?? true ? hit : nil
+        return hits.first
+    }
+
+    /// Returns how much of a document earlier pages returned, or nil if they ended elsewhere.
+    private static func progress(in key: UnsafeRawBufferPointer, at position: GrepPosition?)
+        -> (line: Int, matchingLines: Int)?
+    {
+        guard let position, unsafe key.elementsEqual(position.key.bytes) else { return nil }
+        return (position.line, position.matchingLines)
     }
 
     var work: LineFinder.Work { finder.work }
@@ -61,11 +87,15 @@ package struct LineMatcher: Sendable {
     /// Polls `shouldStop` now, for a caller that does much work between searches of short texts.
     package mutating func pollStop() -> Bool { finder.pollStop() }
 
-    var maxHits: Int { maxHits(after: position) }
+    var maxHits: Int { maxHits(afterLines: position?.matchingLines ?? 0) }
 
     /// Returns the maximum number of hit lines to find in one document, of which earlier pages
     /// returned the lines up to `position`.
     package func maxHits(after position: GrepPosition?) -> Int {
+        maxHits(afterLines: position?.matchingLines ?? 0)
+    }
+
+    private func maxHits(afterLines returned: Int) -> Int {
         switch query.output {
         case .keys, .keysWithoutMatch: min(1, query.limitPerDocument ?? 1)
         case .lineCounts, .matchCounts: query.limitPerDocument ?? .max
@@ -73,7 +103,7 @@ package struct LineMatcher: Sendable {
             // Find one hit more than the page limit, because the reply says whether more hits
             // exist.
             min(
-                max(0, (query.limitPerDocument ?? .max) - (position?.matchingLines ?? 0)),
+                max(0, (query.limitPerDocument ?? .max) - returned),
                 query.limit.map { $0 == .max ? $0 : $0 + 1 } ?? .max)
         }
     }
@@ -82,7 +112,7 @@ package struct LineMatcher: Sendable {
         let isHit = unsafe hasHit(bytes) != (query.output == .keysWithoutMatch)
         if query.binary == .text || (query.binary == .skip && !isHit) { return isHit }
         guard unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil else { return isHit }
-        return unsafe search(bytes, key: Key([]), version: .zero) != nil
+        return unsafe search(bytes) != nil
     }
 
     mutating func hasHit(_ bytes: UnsafeRawBufferPointer) -> Bool {
@@ -93,31 +123,32 @@ package struct LineMatcher: Sendable {
         return unsafe lines.next(in: bytes, &finder) != nil
     }
 
-    private mutating func search(
-        _ bytes: UnsafeRawBufferPointer, key: Key, version: Version
-    ) -> DocumentHit? {
-        var hit = DocumentHit(key: key, version: version, matchingLines: 0)
+    /// Searches a document and leaves its lines in `block`. Returns nil if it is not a hit.
+    private mutating func search(_ bytes: UnsafeRawBufferPointer) -> HitList.Totals? {
+        var hit = HitList.Totals(matchingLines: 0)
+        if !block.isEmpty { block.removeAll(keepingCapacity: true) }
         switch query.binary {
         case .text: _ = unsafe find(in: bytes, &hit)
         case .skip: unsafe findUpToNUL(in: bytes, &hit)
         case .report, .splitAtNUL: unsafe findAroundNUL(in: bytes, &hit)
         }
-        if position != nil, query.output == .lines, hit.lines.isEmpty { return nil }
+        if position != nil, query.output == .lines, block.isEmpty { return nil }
         return hit.matchingLines > 0 ? hit : nil
     }
 
     /// Finds the hits in `bytes`. Returns true if it read to the end, and false if it stopped at
     /// the maximum number of hits for one document.
     private mutating func find(
-        in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
+        in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
     ) -> Bool {
         switch query.output {
         case .lines:
-            var collector = LineCollector(query, after: position)
+            var collector = LineCollector(query, afterLine: position?.line ?? 0)
+            swap(&collector.block, &block)
             unsafe collector.collect(bytes, upTo: maxHits, &finder)
+            swap(&collector.block, &block)
             hit.matchingLines = collector.hits
             hit.matches = collector.matches
-            hit.lines = collector.lines
             return collector.hits < maxHits || collector.pendingContext > 0
         case .matchCounts: unsafe countMatches(in: bytes, &hit)
         case .lineCounts, .keys: hit.matchingLines = unsafe hits(in: bytes, upTo: maxHits)
@@ -134,7 +165,7 @@ package struct LineMatcher: Sendable {
     }
 
     private mutating func countMatches(
-        in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
+        in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
     ) {
         var lines = HitLineIterator(isInverted: query.options.inverted)
         while hit.matchingLines < maxHits, let line = unsafe lines.next(in: bytes, &finder) {
@@ -142,9 +173,9 @@ package struct LineMatcher: Sendable {
             if query.options.inverted {
                 hit.matches += 1
             } else {
-                let spans = unsafe finder.spans(
+                unsafe finder.findSpans(
                     in: bytes, from: line.lowerBound, to: line.upperBound)
-                hit.matches += max(1, spans.count)
+                hit.matches += max(1, finder.spans.count)
             }
         }
     }
@@ -155,7 +186,7 @@ extension LineMatcher {
     /// `BinaryDetectionCutoff`). Lines found until then are reported with the NUL's offset. Count
     /// and key outputs omit such a document, because a partial count would be wrong.
     private mutating func findUpToNUL(
-        in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
+        in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
     ) {
         // Most documents do not match, so check that before scanning for a NUL byte.
         if query.output != .keysWithoutMatch, unsafe !hasHit(bytes) { return }
@@ -173,7 +204,7 @@ extension LineMatcher {
 
     /// Searches the document with NUL bytes treated as line terminators.
     private mutating func findAroundNUL(
-        in bytes: UnsafeRawBufferPointer, _ hit: inout DocumentHit
+        in bytes: UnsafeRawBufferPointer, _ hit: inout HitList.Totals
     ) {
         guard let offset = unsafe BinaryDetectionCutoff.firstNUL(in: bytes) else {
             _ = unsafe find(in: bytes, &hit)
@@ -208,6 +239,6 @@ extension LineMatcher {
             UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
         return unsafe BinaryDetectionCutoff(
             of: offset, in: bytes, context: context,
-            visited: collector.lines.map { $0.offset + $0.text.count + 1 })
+            visited: collector.takeLines().map { $0.offset + $0.text.count + 1 })
     }
 }

@@ -12,7 +12,8 @@ struct GrepTests {
         }
         var summary = GrepSummary()
         summary.documentsSearched = 99
-        return GrepBatch(stream: 5, hits: hits, summary: number == count - 1 ? summary : nil)
+        return GrepBatch(
+            stream: 5, hits: HitList(hits), summary: number == count - 1 ? summary : nil)
     }
 
     /// Serves one stream of `count` batches.

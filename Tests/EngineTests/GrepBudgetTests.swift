@@ -88,7 +88,7 @@ struct GrepBudgetTests {
             let page = try test.grep(query)
             #expect(page.summary.isComplete)
             #expect(page.summary.limitReached == (page.summary.cursor != nil))
-            let size = page.hits.reduce(0) { $0 + $1.size }
+            let size = HitList(page.hits).size
             #expect(size <= maxBytes || page.hits.count == 1, "\(size)")
             hits += page.hits
             query.cursor = page.summary.cursor

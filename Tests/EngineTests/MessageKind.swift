@@ -290,6 +290,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 GrepBatchMessage(.overloaded).encoded(),
                 GrepBatchMessage(
+                    .complete, hits: [DocumentHit(key: "k", version: version, matchingLines: 2)],
+                    isPacked: true
+                ).encoded(),
+                GrepBatchMessage(
                     number: 3, .inProgress,
                     skipped: SkippedPartitions(
                         unavailable: partitions, stale: PartitionSet([Partition(number: 9)]),

@@ -3,6 +3,13 @@ import Testing
 
 @testable import GrepvineSearch
 
+extension HitMerger {
+    fileprivate mutating func next() -> DocumentHit? {
+        var hits = HitList()
+        return moveNext(to: &hits) ? hits.first : nil
+    }
+}
+
 struct HitMergerTests {
     private func hit(_ key: String, version: UInt64 = 1) -> DocumentHit {
         DocumentHit(
@@ -47,6 +54,22 @@ struct HitMergerTests {
         #expect(drain(&merger) == ["b"])
     }
 
+    @Test("the last key outlives its batch, and is not emitted again for a new source")
+    func lastKey() {
+        var merger = HitMerger(sources: 2)
+        merger.append([hit("a", version: 2), hit("b")], from: 0)
+        merger.append([hit("a", version: 2)], from: 1)
+        #expect(drain(&merger) == ["a"] && merger.lastSources.sorted() == [0, 1])
+        for source in 0..<2 {
+            merger.finish(source)
+            merger.discardBuffered(source)
+        }
+        #expect(merger.lastKey == "a")
+        merger.addSource()
+        merger.append([hit("a"), hit("c")], from: 2)
+        #expect(drain(&merger) == ["c"] && merger.lastKey == "c")
+    }
+
     @Test("hits that a source delivers out of order are dropped")
     func outOfOrder() {
         var merger = HitMerger(sources: 1)
@@ -74,7 +97,7 @@ struct HitMergerTests {
             for source in merger.drainedSources {
                 let batch = streams[source].prefix(Int.random(in: 1...7, using: &random))
                 streams[source].removeFirst(batch.count)
-                merger.append(batch.map { hit(String($0)) }, from: source)
+                merger.append(HitList(batch.map { hit(String($0)) }), from: source)
                 if streams[source].isEmpty { merger.finish(source) }
                 #expect(merger.bufferedCount <= 7 * count)
             }

@@ -184,11 +184,11 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
 /// One batch of a grep's stream of hits.
 package struct GrepBatch: Hashable, Sendable {
     package var stream: UInt64
-    package var hits: [DocumentHit]
+    package var hits: HitList
     /// The final status of the grep; present only in the last batch.
     package var summary: GrepSummary?
 
-    package init(stream: UInt64, hits: [DocumentHit], summary: GrepSummary? = nil) {
+    package init(stream: UInt64, hits: HitList, summary: GrepSummary? = nil) {
         self.stream = stream
         self.hits = hits
         self.summary = summary

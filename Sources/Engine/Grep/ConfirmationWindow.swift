@@ -4,31 +4,38 @@ import GrepvineScan
 /// One batch of a QUORUM grep's hits in key order, held until their versions are confirmed
 /// (rule G5).
 struct ConfirmationWindow {
-    private struct Candidate {
-        var hit: DocumentHit
-        var isConfirmed: Bool
+    private var hits = HitList()
+    private var isConfirmed: [Bool] = []
+    /// The index of the first hit that has not been returned.
+    private var next = 0
+
+    init() {}
+
+    init(_ hits: HitList, isConfirmed: [Bool]) {
+        precondition(hits.count == isConfirmed.count, "\(hits.count) hits need as many states")
+        (self.hits, self.isConfirmed) = (hits, isConfirmed)
     }
 
-    private var candidates: ArraySlice<Candidate> = []
-
-    var isEmpty: Bool { candidates.isEmpty }
+    var isEmpty: Bool { next == hits.count }
 
     /// Whether the first hit may be returned.
-    var isReady: Bool { candidates.first?.isConfirmed ?? false }
+    var isReady: Bool { !isEmpty && isConfirmed[next] }
 
     var unconfirmed: [GrepQuery.KeyVersion] {
-        candidates.filter { !$0.isConfirmed }.map { .init($0.hit.key, $0.hit.version) }
+        (next..<hits.count).filter { !isConfirmed[$0] }.map {
+            .init(hits.key(at: $0), hits.entries[$0].version)
+        }
     }
 
-    var partitions: PartitionSet { PartitionSet(candidates.map { Partition(of: $0.hit.key) }) }
+    var partitions: PartitionSet { PartitionSet((next..<hits.count).map(hits.partition(at:))) }
 
-    mutating func append(_ hit: DocumentHit, isConfirmed: Bool) {
-        if candidates.isEmpty { candidates = [] }
-        candidates.append(Candidate(hit: hit, isConfirmed: isConfirmed))
+    /// Moves the first hit to `output` if it is confirmed, and returns whether it was.
+    mutating func moveNext(to output: inout HitList) -> Bool {
+        guard isReady else { return false }
+        output.append(next, of: hits)
+        next += 1
+        return true
     }
-
-    /// Removes and returns the first hit if it is confirmed.
-    mutating func next() -> DocumentHit? { isReady ? candidates.popFirst()?.hit : nil }
 
     /// Applies the next results of the confirmation. They are in key order, so a hit before the
     /// last result is confirmed if it has no result of its own.
@@ -36,19 +43,28 @@ struct ConfirmationWindow {
     /// - Parameters:
     ///   - isFinal: Whether no more results follow, which confirms all remaining hits.
     ///   - missing: The partitions without a quorum. Their unconfirmed hits are removed.
-    mutating func apply(_ results: [DocumentHit], isFinal: Bool, missing: PartitionSet) {
-        var pending = results[...]
-        var kept: ArraySlice<Candidate> = []
-        for var candidate in candidates {
-            let key = candidate.hit.key
-            pending = pending.drop { $0.key < key }
-            if !candidate.isConfirmed, isFinal || !pending.isEmpty {
-                if let newer = pending.first, newer.key == key { candidate.hit = newer }
-                if candidate.hit.isRetraction || missing.contains(Partition(of: key)) { continue }
-                candidate.isConfirmed = true
+    mutating func apply(_ results: HitList, isFinal: Bool, missing: PartitionSet) {
+        var kept = ConfirmationWindow()
+        var result = 0
+        for index in next..<hits.count {
+            func order() -> Int { results.compareKey(at: result, with: index, of: hits) }
+            while result < results.count, order() < 0 { result += 1 }
+            guard !isConfirmed[index], isFinal || result < results.count else {
+                kept.append(index, of: hits, isConfirmed: isConfirmed[index])
+                continue
             }
-            kept.append(candidate)
+            let (list, position) =
+                result < results.count && order() == 0 ? (results, result) : (hits, index)
+            if list.entries[position].isRetraction || missing.contains(hits.partition(at: index)) {
+                continue
+            }
+            kept.append(position, of: list, isConfirmed: true)
         }
-        candidates = kept
+        self = kept
+    }
+
+    private mutating func append(_ index: Int, of list: HitList, isConfirmed: Bool) {
+        hits.append(index, of: list)
+        self.isConfirmed.append(isConfirmed)
     }
 }

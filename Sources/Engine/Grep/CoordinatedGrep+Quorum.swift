@@ -36,12 +36,11 @@ extension CoordinatedGrep {
     /// Moves up to one batch of merged hits into the empty window. A hit is confirmed already if a
     /// quorum found the same version.
     mutating func fillWindow(in topology: Topology, quorum: (Partition) -> Int) {
-        var (size, count) = (0, 0)
+        var hits = HitList()
+        var isConfirmed: [Bool] = []
         var voters: [NodeID] = []
-        while size < Self.batchBytes, count < min(batchDocuments, GrepQuery.maxKeyVersions),
-            let hit = merger.next()
-        {
-            let partition = Partition(of: hit.key)
+        while !isFull(hits), hits.count < GrepQuery.maxKeyVersions, merger.moveNext(to: &hits) {
+            let partition = hits.partition(at: hits.count - 1)
             voters.removeAll(keepingCapacity: true)
             for index in merger.lastSources
             where sources[index].counts(for: partition, topology)
@@ -49,9 +48,9 @@ extension CoordinatedGrep {
             {
                 voters.append(sources[index].owner)
             }
-            window.append(hit, isConfirmed: voters.count >= quorum(partition))
-            (size, count) = (size + hit.size, count + 1)
+            isConfirmed.append(voters.count >= quorum(partition))
         }
+        window = ConfirmationWindow(hits, isConfirmed: isConfirmed)
     }
 
     /// Returns the grep that confirms these hits of the grep `id`. It has no limits of its own.
@@ -62,13 +61,14 @@ extension CoordinatedGrep {
         (query.limit, query.maxBytes, query.maxReplyBytes) = (nil, nil, nil)
         var confirmation = CoordinatedGrep(
             query: query, start: start, session: session, deadline: deadline,
-            batchDocuments: batchDocuments, now: now)
+            batchDocuments: maxBatchDocuments, now: now)
+        confirmation.batchLimit = batchLimit
         confirmation.confirming = (id, hits)
         return confirmation
     }
 
     /// Applies results that were taken from the confirmation of the window.
-    mutating func apply(_ results: [DocumentHit], of confirmation: CoordinatedGrep) {
+    mutating func apply(_ results: HitList, of confirmation: CoordinatedGrep) {
         guard !confirmation.isStopping else { return stop() }
         window.apply(results, isFinal: confirmation.isDone, missing: confirmation.missing)
         for reason in confirmation.summary.reasons { markMissing(confirmation.missing, reason) }

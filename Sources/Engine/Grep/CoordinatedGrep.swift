@@ -73,8 +73,11 @@ struct CoordinatedGrep {
     private(set) var isStopping = false
     private(set) var isDone = false
 
-    static let batchBytes = 128 << 10
-    let batchDocuments: Int
+    static let batchBytes = 512 << 10
+    let maxBatchDocuments: Int
+    var batchLimit: BatchLimit
+    /// When the client last received a batch.
+    var lastReply: Instant
 
     init(
         query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: Instant,
@@ -84,8 +87,9 @@ struct CoordinatedGrep {
         self.start = start
         self.session = session
         self.deadline = deadline
-        self.batchDocuments = batchDocuments
-        lastUse = now
+        maxBatchDocuments = batchDocuments
+        batchLimit = BatchLimit(maximum: batchDocuments)
+        (lastUse, lastReply) = (now, now)
     }
 
     mutating func add(_ source: ReplicaSearch) {
@@ -109,9 +113,9 @@ struct CoordinatedGrep {
         sources[index].maxLatency = max(
             sources[index].maxLatency, now - sources[index].requestedAt)
         sources[index].partitions.subtract(batch.skipped.partitions)
-        if let last = batch.hits.last { sources[index].lastKey = last.key }
+        if let key = batch.hits.lastKey { sources[index].lastKey = key }
         merger.append(batch.hits, from: index)
-        if batch.isTruncated, let key = batch.hits.last?.key {
+        if batch.isTruncated, let key = batch.hits.lastKey {
             markMissing(PartitionSet([Partition(of: key)]), .bytes)
         }
         // Statistics describe whole segments and index blocks, and so the keys of all users.
@@ -168,27 +172,23 @@ struct CoordinatedGrep {
 
     /// Removes and returns up to one batch of hits in key order, stopping at the end of the page or
     /// where a replica could still deliver an earlier key.
-    mutating func take() -> [DocumentHit] {
-        var hits: [DocumentHit] = []
-        var size = 0
+    mutating func take() -> HitList {
+        var hits = HitList()
+        var lastLine = 0
         let usesWindow = isAtQuorum && confirming == nil
-        while size < Self.batchBytes, hits.count < batchDocuments, !isDone,
-            var hit = usesWindow ? window.next() : merger.next()
+        while !isFull(hits), !isDone,
+            usesWindow ? window.moveNext(to: &hits) : merger.moveNext(to: &hits)
         {
-            var line = 0
-            if let limit = query.limit { line = truncate(&hit, limit: limit) }
-            let bytes = hit.size
-            if let maxBytes = query.maxReplyBytes, replyBytes > 0, replyBytes + bytes > maxBytes {
+            if let line = admitLast(of: &hits) {
+                lastLine = line
+            } else {
+                hits.removeLast()
                 endPage()
             }
-            if isDone { break }
-            let earlier = start?.key == hit.key ? start?.matchingLines ?? 0 : 0
-            position = GrepPosition(
-                key: hit.key, line: line, matchingLines: earlier + hit.matchingLines)
-            matchingLines += query.output == .lines ? hit.matchingLines : 1
-            size += bytes
-            replyBytes += bytes
-            hits.append(hit)
+        }
+        if let key = hits.lastKey, let lines = hits.entries.last?.totals.matchingLines {
+            let earlier = start?.key == key ? start?.matchingLines ?? 0 : 0
+            position = GrepPosition(key: key, line: lastLine, matchingLines: earlier + lines)
         }
         if isStopping, !isDone {
             // Hits still buffered in the merger are not returned, so their partitions are
@@ -203,18 +203,32 @@ struct CoordinatedGrep {
         return hits
     }
 
-    /// Truncates the hit so that the page has at most `limit` matching lines, or ends the page if
-    /// it is already full. Returns the number of the last matching line kept if the hit was
-    /// truncated, otherwise 0.
-    private mutating func truncate(_ hit: inout DocumentHit, limit: Int) -> Int {
-        let remaining = limit - matchingLines
-        guard remaining > 0 else {
-            endPage()
-            return 0
+    /// Returns whether `hits` fill a batch.
+    func isFull(_ hits: borrowing HitList) -> Bool {
+        hits.isFull(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
+    }
+
+    /// Counts the last of `hits` towards the page, and truncates it so that the page has at most
+    /// `limit` matching lines. Returns nil if the page has no room for it. Otherwise returns the
+    /// number of the last matching line kept if the hit was truncated, or else 0.
+    private mutating func admitLast(of hits: inout HitList) -> Int? {
+        let last = hits.count - 1
+        let remaining = (query.limit ?? .max) - matchingLines
+        guard remaining > 0 else { return nil }
+        var line = 0
+        if query.output == .lines, hits.entries[last].totals.matchingLines > remaining {
+            summary.limitReached = true
+            var hit = hits[last]
+            line = hit.keepFirst(remaining, after: query.contextAfter)
+            hits.replaceLast(with: hit)
         }
-        guard query.output == .lines, hit.matchingLines > remaining else { return 0 }
-        summary.limitReached = true
-        return hit.keepFirst(remaining, after: query.contextAfter)
+        let hit = hits.entries[last]
+        if let maxBytes = query.maxReplyBytes, replyBytes > 0, replyBytes + hit.size > maxBytes {
+            return nil
+        }
+        matchingLines += query.output == .lines ? hit.totals.matchingLines : 1
+        replyBytes += hit.size
+        return line
     }
 
     private mutating func endPage() {

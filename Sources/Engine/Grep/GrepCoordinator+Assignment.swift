@@ -33,44 +33,16 @@ extension GrepCoordinator {
         _ partitions: PartitionSet, toAllOwners: Bool = false, excluding: [NodeID],
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
-        var assignments: [NodeID: PartitionSet] = [:]
+        guard let topology = context.topology else { return ([:], partitions) }
+        let elements = partitions.elements
+        var owners = OwnerRanking(
+            topology, for: elements, excluding: excluding, hedging, context, replica)
         var missing = PartitionSet()
-        for partition in partitions.elements {
-            let owners = (context.topology?.establishedOwners(of: partition) ?? []).filter {
-                !excluding.contains($0) && canSearch(partition, on: $0, context, replica)
-            }
-            if toAllOwners, !owners.isEmpty {
-                for owner in owners {
-                    assignments[owner, default: PartitionSet()].insert(partition)
-                }
-            } else if let owner = best(of: owners, context) {
-                assignments[owner, default: PartitionSet()].insert(partition)
-            } else {
-                missing.insert(partition)
-            }
+        for partition in elements
+        where !owners.assign(partition, count: toAllOwners ? nil : 1, isAlone: true) {
+            missing.insert(partition)
         }
-        return (assignments, missing)
-    }
-
-    /// Whether an owner may be able to search the partition, as far as this node knows.
-    func canSearch(
-        _ partition: Partition, on owner: NodeID, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
-    ) -> Bool {
-        owner == context.id
-            ? replica.state(of: partition, context).countsForQuorum : context.isReachable(owner)
-    }
-
-    /// The first responsive owner in this node's zone, or else in any zone, or else any owner.
-    func best(of owners: [NodeID], _ context: borrowing NodeContext) -> NodeID? {
-        let responsive = owners.filter { isResponsive($0, context) }
-        return responsive.first { context.peers[$0]?.isInOtherZone != true } ?? responsive.first
-            ?? owners.first
-    }
-
-    private func isResponsive(_ owner: NodeID, _ context: borrowing NodeContext) -> Bool {
-        context.peers[owner]?.health.isBreakerOpen != true
-            && !hedging.isSlow(owner, now: context.now.instant)
+        return (owners.assignments, missing)
     }
 
     /// Opens a search on each assigned owner. If `hedgeOf` is given, they are hedges of that

@@ -41,7 +41,8 @@ extension GrepCoordinator {
             replica.newerVersions(than: $0, skipped: &skipped, context)
         }
         if let newer, newer.allSatisfy({ $0.location == nil }) {
-            let batch = GrepBatchMessage(.complete, skipped: skipped, hits: newer.map(\.retraction))
+            let hits = HitList(newer.map(\.retraction))
+            let batch = GrepBatchMessage(.complete, skipped: skipped, hits: hits)
             return deliver(batch, of: request, to: peer, &context)
         }
         // The minimum key versions that the query requires were checked above. Removing them lets
@@ -157,9 +158,7 @@ extension GrepCoordinator {
     private mutating func deliver(_ report: SearchResultBatch, _ context: inout NodeContext) {
         guard let search = localSearches[report.id] else { return }
         var report = report
-        // An oversized hit is always the last in its batch.
-        let isTruncated = report.hits.last?.exceedsFrame ?? false
-        if isTruncated { report.hits[report.hits.count - 1].truncateToFrame() }
+        let isTruncated = report.hits.truncateToFrame()
         localSearches[report.id]?.isBatchRequested = false
         localSearches[report.id]?.batchesSent += 1
         localSearches[report.id]?.skipped = SkippedPartitions()
@@ -188,6 +187,8 @@ extension GrepCoordinator {
     private mutating func deliver(
         _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ context: inout NodeContext
     ) {
+        var batch = batch
+        batch.isPacked = context.supportsRebalancing(peer)
         _ = context.send(batch, request, to: peer)
     }
 
@@ -203,13 +204,23 @@ extension GrepCoordinator {
     }
 }
 
+extension HitList {
+    /// The maximum size of one hit's encoded lines. The rest of a frame is for the other hits.
+    fileprivate static let maxHitBytes = FrameHeader.maxFrameSize - (1 << 20)
+
+    /// Shortens an oversized hit, which is always the last in its batch. Returns whether there was
+    /// one.
+    fileprivate mutating func truncateToFrame() -> Bool {
+        guard bytes.count > Self.maxHitBytes, var hit = last, hit.exceedsFrame else { return false }
+        hit.truncateToFrame()
+        replaceLast(with: hit)
+        return true
+    }
+}
+
 extension DocumentHit {
     /// Whether the hit's encoded lines and match offsets are too large for one frame.
-    var exceedsFrame: Bool {
-        let maxSize = FrameHeader.maxFrameSize - (1 << 20)
-        // The cheap estimate rules out most hits before the exact size is computed.
-        return size + 8 * matches > maxSize && HitLineCodec.size(of: lines) > maxSize
-    }
+    var exceedsFrame: Bool { HitLineCodec.size(of: lines) > HitList.maxHitBytes }
 
     /// Shortens the hit until it fits into a frame. It drops trailing matching lines first, then
     /// the context of the remaining line, then that line's last matches, and finally its end.

@@ -40,26 +40,19 @@ extension GrepCoordinator {
         _ replica: borrowing LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         guard let topology = context.topology else { return ([:], partitions) }
-        var assignments: [NodeID: PartitionSet] = [:]
+        let elements = partitions.elements
+        var owners = OwnerRanking(
+            topology, for: elements, excluding: excluding, hedging, context, replica)
         var missing = PartitionSet()
-        for partition in partitions.elements {
+        for partition in elements {
             let voters = stream.voters(of: partition, in: topology, ignoring: replaced)
             let quorum = Self.quorum(of: partition, topology, context.configuration.plantedBug)
-            var owners = topology.owners(of: partition).filter {
-                !excluding.contains($0) && !voters.contains($0)
-                    && canSearch(partition, on: $0, context, replica)
-            }
-            guard voters.count + owners.count >= quorum else {
+            let count = max(0, quorum - voters.count)
+            if !owners.assign(partition, count: count, isAlone: false, except: voters) {
                 missing.insert(partition)
-                continue
-            }
-            for _ in 0..<max(0, quorum - voters.count) {
-                guard let owner = best(of: owners, context) else { break }
-                assignments[owner, default: PartitionSet()].insert(partition)
-                owners.removeAll { $0 == owner }
             }
         }
-        return (assignments, missing)
+        return (owners.assignments, missing)
     }
 
     /// Confirms merged hits until the first one may be returned, or a replica has to reply.

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineScan
 import GrepvineSearch
 
 /// The client side of a grep: streams hits merged in key order and reports the partitions that
@@ -88,6 +89,9 @@ extension GrepCoordinator {
         }
         streams[id]?.pendingRequest = request
         streams[id]?.lastUse = context.now.instant
+        if let lastReply = streams[id]?.lastReply {
+            streams[id]?.batchLimit.record(delay: context.now.instant - lastReply)
+        }
         pump(id, &context, replica)
     }
 
@@ -109,22 +113,21 @@ extension GrepCoordinator {
         let id = streams[id]?.confirming?.grep ?? id
         guard let request = streams[id]?.pendingRequest else { return }
         if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
-        guard var stream = streams[id] else { return }
-        let hits = stream.take()
-        streams[id] = stream
+        guard let hits = streams[id]?.take(), let stream = streams[id] else { return }
         if stream.isDone {
             closeStream(id, &context)
             return context.reply(finalResponse(of: stream, id, hits, &context), to: request)
         }
         if !hits.isEmpty {
             streams[id]?.pendingRequest = nil
+            streams[id]?.lastReply = context.now.instant
             context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
         }
         for index in stream.sourcesToFetch { requestNextBatch(id, index, &context) }
     }
 
     private mutating func finalResponse(
-        of stream: CoordinatedGrep, _ id: UInt64, _ hits: [DocumentHit],
+        of stream: CoordinatedGrep, _ id: UInt64, _ hits: HitList,
         _ context: inout NodeContext
     ) -> Response {
         let summary = summary(of: stream, context)

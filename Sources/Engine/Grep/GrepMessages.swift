@@ -151,48 +151,62 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     var skipped: SkippedPartitions
     /// Search statistics; sent with the last batch.
     var work: SearchStats
-    var hits: [DocumentHit]
+    var hits: HitList
     /// Whether lines of the last document were dropped to fit the batch into a frame.
     var isTruncated = false
+    /// Whether the hits are encoded as a `HitList`. Protocol version 7 knows only msgpack.
+    var isPacked: Bool
 
     init(
         number: UInt64 = 0, _ state: SearchState, skipped: SkippedPartitions = SkippedPartitions(),
-        work: SearchStats = SearchStats(), hits: [DocumentHit] = []
+        work: SearchStats = SearchStats(), hits: HitList = [], isPacked: Bool = false
     ) {
         self.number = number
         self.state = state
         self.skipped = skipped
         self.work = work
         self.hits = hits
+        self.isPacked = isPacked
     }
 
     func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 256)
-        body.write(state.rawValue | (isTruncated ? Self.truncatedFlag : 0))
+        var body = ByteWriter(capacity: 512 + 32 * hits.count + hits.bytes.count)
+        let flags = (isTruncated ? Self.truncatedFlag : 0) | (isPacked ? Self.packedFlag : 0)
+        body.write(state.rawValue | flags)
         body.write(number)
         skipped.write(to: &body)
         for number in work.fields { body.write(number) }
-        body.write(raw: Response.hits(GrepBatch(stream: 0, hits: hits)).encoded())
+        if isPacked {
+            hits.write(to: &body)
+        } else {
+            body.write(raw: Response.hits(GrepBatch(stream: 0, hits: hits)).encoded())
+        }
         return body.bytes
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let flags = reader.readUInt8(),
-            let state = SearchState(rawValue: flags & ~Self.truncatedFlag),
+            let state = SearchState(rawValue: flags & ~(Self.truncatedFlag | Self.packedFlag)),
             let number = reader.readUInt64(),
             let skipped = SkippedPartitions(reading: &reader),
-            let work = SearchStats(reading: &reader),
-            let rest = reader.read(count: reader.remaining),
-            case .hits(let batch)? = try? Array(rest).withUnsafeBytes({ try Response(decoding: $0) }
-            )
+            let work = SearchStats(reading: &reader)
         else { return nil }
-        self.init(
-            number: number, state, skipped: skipped, work: work, hits: batch.hits)
+        self.init(number: number, state, skipped: skipped, work: work)
         isTruncated = flags & Self.truncatedFlag != 0
+        isPacked = flags & Self.packedFlag != 0
+        let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
+        if isPacked {
+            guard let list = HitList(decoding: rest) else { return nil }
+            hits = list
+        } else {
+            guard case .hits(let batch)? = try? Response(decoding: rest) else { return nil }
+            hits = batch.hits
+        }
     }
 
     private static let truncatedFlag: UInt8 = 0x80
+    private static let packedFlag: UInt8 = 0x40
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.greps.onGrepBatch(

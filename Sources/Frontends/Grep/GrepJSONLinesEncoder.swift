@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Encodes grep hits as JSON Lines, one record at a time. Keys and lines that are not valid UTF-8
-/// are written in Base64, as in ripgrep.
+/// Encodes grep hits as JSON Lines. Keys and lines that are not valid UTF-8 are written in Base64,
+/// as in ripgrep.
 struct GrepJSONLinesEncoder {
     private let output: GrepQuery.Output
-    private var hits: [DocumentHit] = []
+    private var hits = HitList()
     private var nextHit = 0
+    /// The offset of the next line in the lines of that hit.
     private var nextLine = 0
     private var summary: GrepSummary?
     private var elapsed = Duration.zero
@@ -22,7 +23,7 @@ struct GrepJSONLinesEncoder {
         (hits, nextHit, nextLine) = (batch.hits, 0, 0)
         (summary, self.elapsed) = (batch.summary, elapsed)
         documents += hits.count
-        matchingLines += hits.reduce(0) { $0 + $1.matchingLines }
+        matchingLines += hits.entries.reduce(0) { $0 + $1.totals.matchingLines }
     }
 
     /// True if the current batch is the last one.
@@ -30,57 +31,104 @@ struct GrepJSONLinesEncoder {
 
     var hasMore: Bool { nextHit < hits.count || (summary != nil && !isFinished) }
 
-    /// Appends at most one record. Returns false if the current batch is exhausted.
-    mutating func appendNext(to bytes: inout [UInt8]) -> Bool {
-        guard nextHit < hits.count else { return appendSummary(to: &bytes) }
-        let hit = hits[nextHit]
-        switch output {
-        case .lines: return appendLine(of: hit, to: &bytes)
-        case .lineCounts, .matchCounts:
-            JSONWriter.appendLine(to: &bytes) { json in
-                Self.begin("count", hit.key, &json)
-                json.member("lines", hit.matchingLines)
-            }
-        case .keys, .keysWithoutMatch:
-            JSONWriter.appendLine(to: &bytes) { Self.begin("document", hit.key, &$0) }
-        }
-        nextHit += 1
-        return true
-    }
+    /// The approximate size of the current batch, in bytes.
+    var batchSize: Int { hits.size }
 
-    /// Appends the next line of `hit`, or moves to the next hit if no line is left.
-    private mutating func appendLine(of hit: DocumentHit, to bytes: inout [UInt8]) -> Bool {
-        guard nextLine < hit.lines.count else {
-            (nextHit, nextLine) = (nextHit + 1, 0)
-            return true
-        }
-        let line = hit.lines[nextLine]
-        JSONWriter.appendLine(to: &bytes) { json in
-            Self.begin(line.isMatch ? "match" : "context", hit.key, &json)
-            json.member("line", line.number)
-            json.member("offset", line.offset)
-            json.member("text", orBase64: "bytes", line.text)
-            json.array("matches") { json in
-                for match in line.matches {
-                    json.array { json in
-                        json.value(match.lowerBound)
-                        json.value(match.upperBound)
-                    }
+    /// Appends records until `buffer` holds `limit` bytes or the current batch is exhausted.
+    mutating func append(to buffer: inout IOBuffer, upTo limit: Int) {
+        let hits = hits
+        hits.bytes.withUnsafeBytes { bytes in
+            while nextHit < hits.count, buffer.count < limit {
+                let hit = hits.entries[nextHit]
+                let key = hit.key(in: bytes)
+                switch output {
+                case .lines:
+                    let lines = hit.lines(in: bytes)
+                    guard append(lines, of: key, to: &buffer, upTo: limit) else { return }
+                case .lineCounts, .matchCounts:
+                    buffer.append(#"{"type":"count""#)
+                    Self.append(key: key, to: &buffer)
+                    buffer.append(#","lines":"#)
+                    buffer.append(decimal: Int64(hit.totals.matchingLines))
+                    buffer.append("}\n")
+                case .keys, .keysWithoutMatch:
+                    buffer.append(#"{"type":"document""#)
+                    Self.append(key: key, to: &buffer)
+                    buffer.append("}\n")
                 }
+                nextHit += 1
             }
         }
-        nextLine += 1
-        return true
+        if nextHit == hits.count { appendSummary(to: &buffer) }
     }
 
-    private static func begin(_ type: String, _ key: Key, _ json: inout JSONWriter) {
-        json.member("type", type)
-        json.member("key", orBase64: "key_bytes", key.bytes)
+    /// Appends the remaining lines of a hit. Returns false if the limit was reached first.
+    private mutating func append(
+        _ lines: UnsafeRawBufferPointer, of key: UnsafeRawBufferPointer, to buffer: inout IOBuffer,
+        upTo limit: Int
+    ) -> Bool {
+        var reader = HitLineReader(UnsafeRawBufferPointer(rebasing: lines[nextLine...]))
+        while buffer.count < limit, !reader.isAtEnd, let line = reader.next() {
+            Self.append(line, of: key, to: &buffer)
+        }
+        nextLine = reader.isAtEnd ? 0 : lines.count - reader.remaining
+        return reader.isAtEnd
     }
 
-    private mutating func appendSummary(to bytes: inout [UInt8]) -> Bool {
-        guard let summary, !isFinished else { return false }
+    private static func append(
+        _ line: HitLineReader.Line, of key: UnsafeRawBufferPointer, to buffer: inout IOBuffer
+    ) {
+        if line.isMatch {
+            buffer.append(#"{"type":"match""#)
+        } else {
+            buffer.append(#"{"type":"context""#)
+        }
+        append(key: key, to: &buffer)
+        buffer.append(#","line":"#)
+        buffer.append(decimal: Int64(line.number))
+        buffer.append(#","offset":"#)
+        buffer.append(decimal: Int64(line.offset))
+        append(line.text, as: #","text":""#, orBase64: #","bytes":""#, to: &buffer)
+        buffer.append(#","matches":["#)
+        var isFirst = true
+        for match in line.matches {
+            if !isFirst { buffer.append(UInt8(ascii: ",")) }
+            isFirst = false
+            buffer.append(UInt8(ascii: "["))
+            buffer.append(decimal: Int64(match.lowerBound))
+            buffer.append(UInt8(ascii: ","))
+            buffer.append(decimal: Int64(match.upperBound))
+            buffer.append(UInt8(ascii: "]"))
+        }
+        buffer.append("]}\n")
+    }
+
+    private static func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
+        append(key, as: #","key":""#, orBase64: #","key_bytes":""#, to: &buffer)
+    }
+
+    /// Appends a string member. `name` and `binaryName` run from the comma to the opening quote.
+    @inline(__always)
+    private static func append(
+        _ data: UnsafeRawBufferPointer, as name: StaticString, orBase64 binaryName: StaticString,
+        to buffer: inout IOBuffer
+    ) {
+        let start = buffer.count
+        buffer.append(name)
+        if !buffer.append(escapingJSON: data) {
+            var encoded: [UInt8] = []
+            Base64.append(Array(data), to: &encoded)
+            buffer.truncate(to: start)
+            buffer.append(binaryName)
+            buffer.append(encoded)
+        }
+        buffer.append(UInt8(ascii: "\""))
+    }
+
+    private mutating func appendSummary(to buffer: inout IOBuffer) {
+        guard let summary, !isFinished else { return }
         isFinished = true
+        var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("type", "summary")
             json.member("complete", summary.isComplete)
@@ -97,7 +145,7 @@ struct GrepJSONLinesEncoder {
             json.member("bytes_searched", summary.bytesSearched)
             json.member("elapsed_ms", elapsed.wholeMilliseconds)
         }
-        return true
+        buffer.append(bytes)
     }
 
     /// The last record of a response that failed midway. It replaces the summary.

@@ -6,7 +6,7 @@ import GrepvineEngine
 final class GrepReplyBuffer {
     let query: GrepQuery
     private let started: Instant
-    private(set) var hits: [DocumentHit] = []
+    private(set) var hits = HitList()
     /// Estimated size of the reply in bytes.
     private(set) var size = 0
     /// True if hits were dropped to keep the reply within its size limit.
@@ -27,28 +27,28 @@ final class GrepReplyBuffer {
     ///
     /// - Parameter isOnlyBuffer: True if no other grep of the connection uses any capacity. At
     ///   least one matching line is then included, so that paging makes progress.
-    func add(_ newHits: [DocumentHit], capacity: Int, isOnlyBuffer: Bool) -> Bool {
+    func add(_ newHits: HitList, capacity: Int, isOnlyBuffer: Bool) -> Bool {
         guard !isTruncated else { return false }
         var remaining = capacity
-        for hit in newHits {
-            let bytes = Self.size(of: hit)
+        for index in newHits.indices {
+            let bytes = Self.size(of: newHits.entries[index])
             guard bytes <= remaining else {
                 isTruncated = true
                 if hits.isEmpty {
-                    addPrefix(of: hit, capacity: remaining, isOnlyBuffer: isOnlyBuffer)
+                    addPrefix(of: newHits[index], capacity: remaining, isOnlyBuffer: isOnlyBuffer)
                 }
                 return false
             }
             remaining -= bytes
             size += bytes
-            hits.append(hit)
+            hits.append(index, of: newHits)
         }
         return true
     }
 
     private func addPrefix(of hit: DocumentHit, capacity: Int, isOnlyBuffer: Bool) {
         guard query.output == .lines else { return }
-        let perLine = Self.overhead(of: hit)
+        let perLine = hit.key.bytes.count + Self.overhead
         var remaining = capacity - perLine
         var count = 0
         for line in hit.lines {
@@ -60,8 +60,8 @@ final class GrepReplyBuffer {
         guard count > 0 else { return }
         var part = hit
         lastLine = part.keepFirst(count, after: query.contextAfter)
-        size += Self.size(of: part)
         hits.append(part)
+        size += Self.size(of: hits.entries[hits.count - 1])
     }
 
     /// Records the summary. If the reply was truncated, `cursor` encodes the position after the
@@ -83,18 +83,20 @@ final class GrepReplyBuffer {
         elapsed = now - started
     }
 
-    /// Returns the key of a hit as the client names it, without the database's prefix.
-    func name(of hit: DocumentHit) -> [UInt8] {
-        DatabaseKeyPrefix.name(of: hit.key.bytes, in: query.database ?? 0) ?? hit.key.bytes
+    /// Returns a hit's key as the client names it, without the database's prefix.
+    func name(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        guard let wanted = query.database, wanted != 0 else { return key }
+        let (database, start) = DatabaseKeyPrefix.split(key.bytes)
+        return database == wanted ? UnsafeRawBufferPointer(rebasing: key[start...]) : key
     }
 
-    var matchingLines: Int { hits.reduce(0) { $0 + $1.matchingLines } }
+    var matchingLines: Int { hits.entries.reduce(0) { $0 + $1.totals.matchingLines } }
 
-    private static func size(of hit: DocumentHit) -> Int {
-        let perLine = overhead(of: hit)
-        return hit.lines.reduce(perLine) { $0 + $1.text.count + perLine }
+    /// The reply repeats the key for every line.
+    private static func size(of hit: HitList.Entry) -> Int {
+        (hit.keyLength + overhead) * (hit.lineCount + 1) + hit.textLength
     }
 
-    /// Bytes added to the size of each line, because the reply repeats the key for every line.
-    private static func overhead(of hit: DocumentHit) -> Int { hit.key.bytes.count + 64 }
+    /// Bytes added to the size of each line, apart from the key.
+    private static let overhead = 64
 }

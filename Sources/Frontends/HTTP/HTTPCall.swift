@@ -139,9 +139,13 @@ extension HTTPCall {
     }
 
     func write(_ bytes: [UInt8], _ output: inout IOBuffer) {
+        bytes.withUnsafeBytes { write($0, &output) }
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer, _ output: inout IOBuffer) {
         guard !request.isHead else { return }
         guard request.acceptsChunkedEncoding else { return output.append(bytes) }
-        bytes.withUnsafeBytes { output.appendHTTPChunk($0) }
+        output.appendHTTPChunk(bytes)
     }
 
     mutating func endStream(_ output: inout IOBuffer) {

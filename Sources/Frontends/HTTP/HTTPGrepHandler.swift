@@ -51,12 +51,12 @@ struct HTTPGrepHandler: HTTPHandler {
     /// Writes hits until the output is full, and requests the next batch once all are written.
     mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
         guard let stream else { return }
-        var bytes: [UInt8] = []
+        var chunk = IOBuffer(capacity: min(2 * Self.chunkSize, 2 * encoder.batchSize))
         while encoder.hasMore {
             guard !output.isBacklogged else { return }
-            bytes.removeAll(keepingCapacity: true)
-            while bytes.count < Self.chunkSize, encoder.appendNext(to: &bytes) {}
-            call.write(bytes, &output)
+            chunk.removeAll()
+            encoder.append(to: &chunk, upTo: Self.chunkSize)
+            call.write(UnsafeRawBufferPointer(chunk.readable), &output)
         }
         self.stream = nil
         guard !encoder.isFinished else { return call.endStream(&output) }

@@ -310,7 +310,7 @@ extension Simulator {
             violations.append(
                 "grep \(number): hits out of order, \(right.key) after \(left.key) (G1)")
         }
-        checkOrigin(of: batch.hits, number)
+        checkOrigin(of: Array(batch.hits), number)
         grep.hits += batch.hits
         grep.summary = batch.summary
         calls[number].purpose = .grep(grep)

@@ -234,54 +234,17 @@ package struct JSONWriter {
         position = .afterName
     }
 
-    /// Writes a quoted, escaped JSON string. Consecutive bytes that need no escape are copied in
-    /// one step.
+    /// Writes a quoted, escaped JSON string.
     private mutating func writeString(_ utf8: UnsafeBufferPointer<UInt8>) {
         bytes.append(UInt8(ascii: "\""))
-        var start = 0
-        for index in 0..<utf8.count {
-            let byte = utf8[index]
-            if byte >= 0x85, let (length, escape) = Self.lineBreak(endingAt: index, of: utf8) {
-                bytes += UnsafeBufferPointer(rebasing: utf8[start..<index + 1 - length])
-                bytes += escape.utf8
-                start = index + 1
+        var escaper = JSONStringEscaper(UnsafeRawBufferPointer(utf8))
+        let capacity = 128 * JSONStringEscaper.maxExpansion
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: capacity) { piece in
+            while escaper.remaining > 0, let start = piece.baseAddress {
+                let count = escaper.escape(capacity / JSONStringEscaper.maxExpansion, to: start)
+                bytes.append(contentsOf: UnsafeBufferPointer(start: start, count: count))
             }
-            guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else {
-                continue
-            }
-            bytes.append(contentsOf: UnsafeBufferPointer(rebasing: utf8[start..<index]))
-            writeEscape(byte)
-            start = index + 1
         }
-        bytes.append(contentsOf: UnsafeBufferPointer(rebasing: utf8[start...]))
         bytes.append(UInt8(ascii: "\""))
-    }
-
-    /// Returns the length and the escape of U+0085, U+2028 or U+2029. JSON allows them in strings,
-    /// but some readers of JSON Lines would end the record there.
-    private static func lineBreak(endingAt index: Int, of utf8: UnsafeBufferPointer<UInt8>)
-        -> (Int, String)?
-    {
-        switch utf8[index] {
-        case 0x85 where utf8[index - 1] == 0xc2: (2, "\\u0085")
-        case 0xa8 where utf8[index - 1] == 0x80 && utf8[index - 2] == 0xe2: (3, "\\u2028")
-        case 0xa9 where utf8[index - 1] == 0x80 && utf8[index - 2] == 0xe2: (3, "\\u2029")
-        default: nil
-        }
-    }
-
-    private mutating func writeEscape(_ byte: UInt8) {
-        bytes.append(UInt8(ascii: "\\"))
-        switch byte {
-        case 0x08: bytes.append(UInt8(ascii: "b"))
-        case 0x09: bytes.append(UInt8(ascii: "t"))
-        case 0x0a: bytes.append(UInt8(ascii: "n"))
-        case 0x0c: bytes.append(UInt8(ascii: "f"))
-        case 0x0d: bytes.append(UInt8(ascii: "r"))
-        case 0..<0x20:
-            bytes += (byte < 0x10 ? "u000" : "u00").utf8
-            bytes += String(byte, radix: 16).utf8
-        default: bytes.append(byte)
-        }
     }
 }

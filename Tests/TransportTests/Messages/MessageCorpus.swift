@@ -124,7 +124,7 @@ enum MessageCorpus {
             .entry(entry(expiry: WallTime(milliseconds: 1_700_000_000_000))),
             .written(WriteReceipt(version: version, acks: 2, owners: 3, existed: false)),
             .hits(GrepBatch(stream: 1, hits: [], summary: nil)),
-            .hits(GrepBatch(stream: 2, hits: hits, summary: summary)),
+            .hits(GrepBatch(stream: 2, hits: HitList(hits), summary: summary)),
             .topology(topology(members: 5, replicas: 3)),
             .members([]), .members(statuses),
             .explanation(

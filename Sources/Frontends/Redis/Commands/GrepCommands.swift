@@ -42,31 +42,39 @@ enum GrepCommands {
 
     static func append(_ grep: GrepReplyBuffer, _ version: RESPVersion, to output: inout IOBuffer) {
         output.appendArrayHeader(2)
-        switch grep.query.output {
-        case .lines: appendLines(of: grep, to: &output)
-        case .lineCounts, .matchCounts:
-            output.appendArrayHeader(grep.hits.count)
-            for hit in grep.hits {
-                output.appendArrayHeader(2)
-                output.appendBulk(grep.name(of: hit))
-                output.appendInteger(hit.matchingLines)
+        grep.hits.bytes.withUnsafeBytes { bytes in
+            switch grep.query.output {
+            case .lines: appendLines(of: grep, bytes, to: &output)
+            case .lineCounts, .matchCounts:
+                output.appendArrayHeader(grep.hits.count)
+                for hit in grep.hits.entries {
+                    output.appendArrayHeader(2)
+                    output.appendBulk(grep.name(of: hit.key(in: bytes)))
+                    output.appendInteger(hit.totals.matchingLines)
+                }
+            case .keys, .keysWithoutMatch:
+                output.appendArrayHeader(grep.hits.count)
+                for hit in grep.hits.entries {
+                    output.appendBulk(grep.name(of: hit.key(in: bytes)))
+                }
             }
-        case .keys, .keysWithoutMatch:
-            output.appendArrayHeader(grep.hits.count)
-            for hit in grep.hits { output.appendBulk(grep.name(of: hit)) }
         }
         append(grep.summary ?? GrepSummary(), of: grep, version, to: &output)
     }
 
     /// Writes the key, line number and text of each line. If context lines were requested, a fourth
     /// element is `match` or `context`.
-    private static func appendLines(of grep: GrepReplyBuffer, to output: inout IOBuffer) {
+    private static func appendLines(
+        of grep: GrepReplyBuffer, _ bytes: UnsafeRawBufferPointer, to output: inout IOBuffer
+    ) {
         let hasContext = grep.query.contextBefore > 0 || grep.query.contextAfter > 0
-        output.appendArrayHeader(grep.hits.reduce(0) { $0 + $1.lines.count })
-        for hit in grep.hits {
-            for line in hit.lines {
+        output.appendArrayHeader(grep.hits.entries.reduce(0) { $0 + $1.lineCount })
+        for hit in grep.hits.entries {
+            let name = grep.name(of: hit.key(in: bytes))
+            var lines = HitLineReader(hit.lines(in: bytes))
+            while let line = lines.next() {
                 output.appendArrayHeader(hasContext ? 4 : 3)
-                output.appendBulk(grep.name(of: hit))
+                output.appendBulk(name)
                 output.appendInteger(line.number)
                 output.appendBulk(line.text)
                 if hasContext { output.appendBulk(line.isMatch ? "match" : "context") }

@@ -53,19 +53,23 @@ extension MsgpackWriter {
     package mutating func write(_ batch: GrepBatch) {
         writeArray(count: 3)
         write(batch.stream)
-        writeArray(count: batch.hits.count)
-        for hit in batch.hits { write(hit) }
+        write(batch.hits)
         if let summary = batch.summary { write(summary) } else { writeNil() }
     }
 
-    package mutating func write(_ hit: DocumentHit) {
-        writeArray(count: 6)
-        write(hit.key)
-        write(hit.version)
-        write(count: hit.matchingLines)
-        write(count: hit.matches)
-        write(binary: HitLineCodec.encode(hit.lines))
-        write(optional: hit.binaryOffset)
+    private mutating func write(_ hits: HitList) {
+        writeArray(count: hits.count)
+        hits.bytes.withUnsafeBytes { bytes in
+            for hit in hits.entries {
+                writeArray(count: 6)
+                write(binary: hit.key(in: bytes))
+                write(hit.version)
+                write(count: hit.totals.matchingLines)
+                write(count: hit.totals.matches)
+                write(binary: hit.lines(in: bytes))
+                write(optional: hit.totals.binaryOffset)
+            }
+        }
     }
 
     package mutating func write(_ summary: GrepSummary) {
@@ -164,23 +168,25 @@ extension MsgpackReader {
     package mutating func readGrepBatch() throws(MsgpackError) -> GrepBatch {
         try enterArray(3)
         let stream = try readUInt()
-        let hits = try readList { (reader) throws(MsgpackError) in try reader.readDocumentHit() }
+        var hits = HitList()
+        for _ in 0..<(try readArrayCount()) { try readHit(into: &hits) }
         let summary = try readNilIfPresent() ? nil : try readGrepSummary()
         return GrepBatch(stream: stream, hits: hits, summary: summary)
     }
 
-    package mutating func readDocumentHit() throws(MsgpackError) -> DocumentHit {
+    private mutating func readHit(into hits: inout HitList) throws(MsgpackError) {
         try enterArray(6)
-        return DocumentHit(
-            key: try readKey(), version: try readVersion(), matchingLines: try readCount(),
-            matches: try readCount(), lines: try readLines(), binaryOffset: try readOptionalCount())
-    }
-
-    private mutating func readLines() throws(MsgpackError) -> [DocumentHit.Line] {
-        guard let lines = HitLineCodec.decode(try readSlice()) else {
+        let key = try readSlice()
+        guard (1...Key.maxLength).contains(key.count) else {
+            throw .invalid("a key of 1 to \(Key.maxLength) bytes")
+        }
+        let version = try readVersion()
+        var totals = HitList.Totals(matchingLines: try readCount(), matches: try readCount())
+        let lines = try readSlice()
+        totals.binaryOffset = try readOptionalCount()
+        guard hits.append(key: key, version: version, totals, lines: lines) else {
             throw .invalid("a valid block of matching lines")
         }
-        return lines
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
