@@ -1,5 +1,7 @@
 #include "CLua.h"
 #include "guards.h"
+#include "interpreter.h"
+#include "isolation.h"
 #include "numbers.h"
 #include <lauxlib.h>
 #include <lua-cjson.h>
@@ -7,20 +9,14 @@
 #include <stdlib.h>
 #include <time.h>
 
-struct grepvine_lua {
-    lua_State *state;
-    size_t used;
-    // The limit in force: `memory` while a script is compiled or runs, and none while Swift code
-    // calls Lua. `used` can therefore exceed it.
-    size_t limit;
-    size_t memory;
-    int steps;
-    // Remaining instruction budget, shared by all coroutines. It is decremented by `stride` at a
-    // time.
-    int left;
-    grepvine_lua_call call;
-    void *context;
-};
+// The values that stay at the bottom of the main thread's stack, where no script can reach them:
+// the real table of globals, and a table from the source of each script to its function.
+enum { globals_index = 1, compiled_index = 2 };
+
+// An interpreter that holds more than this after a run is closed, which bounds its compiled
+// scripts and its garbage.
+static const size_t max_retained_bytes = 8 << 20;
+static const int max_compiled_count = 1024;
 
 static void *allocate(void *context, void *old, size_t old_size, size_t size) {
     grepvine_lua *lua = context;
@@ -30,16 +26,13 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
         return NULL;
     }
     size_t available = lua->used < lua->limit ? lua->limit - lua->used : 0;
-    if (size > old_size && size - old_size > available) return NULL;
+    if (size > old_size && size - old_size > available) {
+        lua->is_tainted = 1;
+        return NULL;
+    }
     void *new = realloc(old, size);
     if (new) lua->used = lua->used - old_size + size;
     return new;
-}
-
-static grepvine_lua *owner(lua_State *state) {
-    void *context;
-    lua_getallocf(state, &context);
-    return context;
 }
 
 static const int stride = 200;
@@ -51,6 +44,7 @@ static void stop(lua_State *state, lua_Debug *debug) {
     grepvine_lua *lua = owner(state);
     if (lua->left > 0) lua->left -= stride;
     if (lua->left > 0) return;
+    lua->is_tainted = 1;
     lua_sethook(state, stop, LUA_MASKCOUNT, 1);
     luaL_error(state, "ERR script exceeded the limit of %d instructions", lua->steps);
 }
@@ -64,16 +58,17 @@ static int invoke_host(lua_State *state) {
     // during the callback and checked afterwards.
     lua->limit = (size_t)-1;
     int failed = lua->call(lua->context, state, lua_gettop(state));
-    int is_over_limit = lua->used > lua->memory;
+    int is_over_limit = lua->used > lua->ceiling;
     if (is_over_limit) {
+        lua->is_tainted = 1;
         lua_settop(state, 0);
         lua_pushliteral(state, "ERR script exceeded the memory limit");
     }
-    lua->limit = lua->memory;
+    lua->limit = lua->ceiling;
     return is_over_limit ? lua_error(state) : failed;
 }
 
-static void measure_all(lua_State *state);
+static size_t measure_all(lua_State *state);
 
 // Implements `redis.call`, which raises errors, and `redis.pcall`, which returns them as a table.
 static int call(lua_State *state) {
@@ -132,9 +127,11 @@ static void measure(lua_State *state, int index, size_t *left, int depth) {
     }
 }
 
-static void measure_all(lua_State *state) {
+// Returns the estimated encoded size of all arguments.
+static size_t measure_all(lua_State *state) {
     size_t left = owner(state)->memory;
     for (int index = 1; index <= lua_gettop(state); index++) measure(state, index, &left, 0);
+    return owner(state)->memory - left;
 }
 
 // Calls a library function that is implemented in Swift. The callback receives the function's name,
@@ -148,9 +145,9 @@ static int library(lua_State *state) {
 }
 
 // Wraps `cjson.encode` with a size check, because cjson aborts the process when it runs out of
-// memory.
+// memory. cjson keeps its output buffer, which the allocator does not count, until it is closed.
 static int encode(lua_State *state) {
-    measure_all(state);
+    if (measure_all(state) > max_retained_bytes / 8) owner(state)->is_tainted = 1;
     lua_pushvalue(state, lua_upvalueindex(1));
     lua_insert(state, 1);
     lua_call(state, lua_gettop(state) - 1, 1);
@@ -220,6 +217,8 @@ static void open_library(lua_State *state, lua_CFunction library, const char *na
 
 static const char script_name[] = "@user_script";
 
+// Builds the sandbox, given the values of `redis.REDIS_VERSION` and `redis.REDIS_VERSION_NUM`.
+// Returns the values that stay on the stack.
 static int prepare(lua_State *state) {
     // The registry keeps the name alive for `compile`.
     lua_pushboolean(state, 1);
@@ -280,6 +279,10 @@ static int prepare(lua_State *state) {
         lua_pushinteger(state, level);
         lua_setfield(state, -2, levels[level]);
     }
+    lua_pushvalue(state, 1);
+    lua_setfield(state, -2, "REDIS_VERSION");
+    lua_pushvalue(state, 2);
+    lua_setfield(state, -2, "REDIS_VERSION_NUM");
     lua_pushvalue(state, -1);
     lua_setglobal(state, "server");
     lua_setglobal(state, "redis");
@@ -313,24 +316,28 @@ static int prepare(lua_State *state) {
     grepvine_lua_open_numbers(state);
     grepvine_lua_install_guards(state);
     protect_globals(state);
-    return 0;
+    grepvine_lua_isolate(state);
+    lua_newtable(state);
+    return 2;
 }
 
 grepvine_lua *grepvine_lua_open(
-    size_t memory, int steps, grepvine_lua_call call, void *context) {
+    size_t memory, int steps, const char *version, int version_number, grepvine_lua_call call) {
     grepvine_lua *lua = calloc(1, sizeof(grepvine_lua));
     if (!lua) return NULL;
     lua->limit = (size_t)-1;
     lua->memory = memory;
     lua->steps = steps;
     lua->call = call;
-    lua->context = context;
     lua->state = lua_newstate(allocate, lua);
-    if (!lua->state || lua_cpcall(lua->state, prepare, NULL) != 0) {
-        grepvine_lua_close(lua);
-        return NULL;
+    if (lua->state) {
+        lua_pushcfunction(lua->state, prepare);
+        lua_pushstring(lua->state, version);
+        lua_pushinteger(lua->state, version_number);
+        if (lua_pcall(lua->state, 2, compiled_index, 0) == 0) return lua;
     }
-    return lua;
+    grepvine_lua_close(lua);
+    return NULL;
 }
 
 void grepvine_lua_close(grepvine_lua *lua) {
@@ -338,31 +345,68 @@ void grepvine_lua_close(grepvine_lua *lua) {
     free(lua);
 }
 
-lua_State *grepvine_lua_state(grepvine_lua *lua) { return lua->state; }
+lua_State *grepvine_lua_begin(grepvine_lua *lua, void *context) {
+    lua->context = context;
+    lua->ceiling = lua->used + lua->memory;
+    lua->left = lua->steps;
+    lua->is_seeded = 0;
+    return lua->state;
+}
 
 // Compiles a script, skipping a Redis shebang line such as `#!lua flags=no-writes`.
-static int load_script(lua_State *state, const char *text, size_t length) {
+static int compile_script(grepvine_lua *lua, const char *text, size_t length) {
     size_t start = 0;
     if (length > 1 && text[0] == '#' && text[1] == '!')
         while (start < length && text[start] != '\n') start++;
     // `compile` pushes this error outside a protected call, where an allocation must not fail.
     int is_bytecode = start < length && text[start] == LUA_SIGNATURE[0];
-    if (!is_bytecode) owner(state)->limit = owner(state)->memory;
-    return compile(state, text + start, length - start, script_name);
+    if (!is_bytecode) lua->limit = lua->ceiling;
+    int failed = compile(lua->state, text + start, length - start, script_name);
+    lua->limit = (size_t)-1;
+    return failed;
 }
 
-int grepvine_lua_check(grepvine_lua *lua, const char *text, size_t length) {
-    return load_script(lua->state, text, length) != 0;
-}
-
-int grepvine_lua_run(grepvine_lua *lua, const char *text, size_t length) {
+int grepvine_lua_load(grepvine_lua *lua, const char *text, size_t length) {
     lua_State *state = lua->state;
-    lua->left = lua->steps;
+    lua_pushlstring(state, length > 0 ? text : "", length);
+    lua_pushvalue(state, -1);
+    lua_rawget(state, compiled_index);
+    if (lua_isnil(state, -1)) {
+        lua_pop(state, 1);
+        // The copy of the source does not count towards the script's memory.
+        lua->ceiling += length;
+        if (compile_script(lua, text, length)) return 1;
+        lua_pushvalue(state, -2);
+        lua_pushvalue(state, -2);
+        lua_rawset(state, compiled_index);
+        lua->compiled_count++;
+    }
+    lua_replace(state, -2);
+    return 0;
+}
+
+int grepvine_lua_run(grepvine_lua *lua) {
+    lua_State *state = lua->state;
+    static const char *const names[] = {"ARGV", "KEYS", NULL};
+    for (const char *const *name = names; *name; name++) {
+        lua_pushstring(state, *name);
+        lua_insert(state, -2);
+        lua_rawset(state, globals_index);
+    }
     lua_sethook(state, stop, LUA_MASKCOUNT, stride);
-    int failed = load_script(state, text, length);
-    if (!failed) failed = lua_pcall(state, 0, 1, 0);
+    lua->limit = lua->ceiling;
+    int failed = lua_pcall(state, 0, 1, 0);
     lua_sethook(state, NULL, 0, 0);
     // Lift the memory limit, because the caller may allocate strings while it reads the result.
     lua->limit = (size_t)-1;
     return failed != 0;
+}
+
+int grepvine_lua_steps(grepvine_lua *lua) { return lua->steps - lua->left; }
+
+int grepvine_lua_end(grepvine_lua *lua) {
+    lua_settop(lua->state, compiled_index);
+    lua->context = NULL;
+    return !lua->is_tainted && lua->used <= max_retained_bytes
+        && lua->compiled_count < max_compiled_count && grepvine_lua_proxies_are_empty(lua->state);
 }

@@ -1,6 +1,7 @@
 // Checks and replacements for standard Lua functions. The system's Lua lacks the patches that Redis
 // and Valkey apply to their copies (docs/decisions/0077).
 #include "guards.h"
+#include "interpreter.h"
 #include <lauxlib.h>
 #include <lualib.h>
 #include <math.h>
@@ -8,8 +9,9 @@
 #include <string.h>
 #include <sys/random.h>
 
-// Continues in the guarded function, which is upvalue 1 and uses no upvalues itself.
-static int proceed(lua_State *state) { return lua_tocfunction(state, lua_upvalueindex(1))(state); }
+int grepvine_lua_proceed(lua_State *state) {
+    return lua_tocfunction(state, lua_upvalueindex(1))(state);
+}
 
 // Keeps the indexes of `unpack` small enough for its `int` arithmetic.
 static int unpack(lua_State *state) {
@@ -18,7 +20,7 @@ static int unpack(lua_State *state) {
     lua_Number last = luaL_optnumber(state, 3, (lua_Number)lua_objlen(state, 1));
     if (!(fabs(first) < 1e9 && fabs(last) < 1e9))
         return luaL_error(state, "index of unpack is out of range");
-    return proceed(state);
+    return grepvine_lua_proceed(state);
 }
 
 static const int max_pattern_operators = 1000;
@@ -29,12 +31,12 @@ static int match(lua_State *state) {
     for (const char *rest = luaL_checkstring(state, 2); (rest = strpbrk(rest, "?*+-()")); rest++) {
         if (++count > max_pattern_operators) return luaL_error(state, "pattern too complex");
     }
-    return proceed(state);
+    return grepvine_lua_proceed(state);
 }
 
 // Guards `string.find`, whose fourth argument turns pattern matching off.
 static int find(lua_State *state) {
-    return lua_toboolean(state, 4) ? proceed(state) : match(state);
+    return lua_toboolean(state, 4) ? grepvine_lua_proceed(state) : match(state);
 }
 
 // Implements `xpcall`. The handler runs after the stack has unwound, so that the instruction limit
@@ -56,26 +58,19 @@ static int xpcall(lua_State *state) {
     return lua_gettop(state);
 }
 
-// The state of `math.random`. Lua's own uses the C library's generator, which all scripts of the
-// process would share.
-struct generator {
-    uint64_t state;
-    int is_seeded;
-};
-
 static int randomseed(lua_State *state) {
-    struct generator *generator = lua_touserdata(state, lua_upvalueindex(1));
-    *generator = (struct generator){(uint64_t)luaL_checkinteger(state, 1), 1};
+    owner(state)->random = (uint64_t)luaL_checkinteger(state, 1);
+    owner(state)->is_seeded = 1;
     return 0;
 }
 
 // Implements `math.random` with SplitMix64.
 static int random_number(lua_State *state) {
-    struct generator *generator = lua_touserdata(state, lua_upvalueindex(1));
-    if (!generator->is_seeded && getentropy(&generator->state, sizeof generator->state) != 0)
+    grepvine_lua *lua = owner(state);
+    if (!lua->is_seeded && getentropy(&lua->random, sizeof lua->random) != 0)
         return luaL_error(state, "cannot seed the random number generator");
-    generator->is_seeded = 1;
-    uint64_t bits = generator->state += 0x9e3779b97f4a7c15;
+    lua->is_seeded = 1;
+    uint64_t bits = lua->random += 0x9e3779b97f4a7c15;
     bits = (bits ^ bits >> 30) * 0xbf58476d1ce4e5b9;
     bits = (bits ^ bits >> 27) * 0x94d049bb133111eb;
     lua_Number fraction = (lua_Number)((bits ^ bits >> 31) >> 11) * 0x1p-53;
@@ -92,8 +87,7 @@ static int random_number(lua_State *state) {
     return 1;
 }
 
-// Wraps a function of the table on top of the stack.
-static void guard(lua_State *state, const char *name, lua_CFunction check) {
+void grepvine_lua_guard(lua_State *state, const char *name, lua_CFunction check) {
     lua_getfield(state, -1, name);
     if (!lua_iscfunction(state, -1)) {
         // `string.gfind` is a compile-time option of Lua.
@@ -106,21 +100,20 @@ static void guard(lua_State *state, const char *name, lua_CFunction check) {
 
 void grepvine_lua_install_guards(lua_State *state) {
     lua_pushvalue(state, LUA_GLOBALSINDEX);
-    guard(state, "unpack", unpack);
+    grepvine_lua_guard(state, "unpack", unpack);
     lua_pushcfunction(state, xpcall);
     lua_setfield(state, -2, "xpcall");
 
     lua_getglobal(state, LUA_STRLIBNAME);
-    guard(state, "find", find);
+    grepvine_lua_guard(state, "find", find);
     static const char *const matchers[] = {"match", "gmatch", "gfind", "gsub", NULL};
-    for (const char *const *name = matchers; *name; name++) guard(state, *name, match);
+    for (const char *const *name = matchers; *name; name++)
+        grepvine_lua_guard(state, *name, match);
 
     lua_getglobal(state, LUA_MATHLIBNAME);
-    memset(lua_newuserdata(state, sizeof(struct generator)), 0, sizeof(struct generator));
-    lua_pushvalue(state, -1);
-    lua_pushcclosure(state, random_number, 1);
-    lua_setfield(state, -3, "random");
-    lua_pushcclosure(state, randomseed, 1);
+    lua_pushcfunction(state, random_number);
+    lua_setfield(state, -2, "random");
+    lua_pushcfunction(state, randomseed);
     lua_setfield(state, -2, "randomseed");
     lua_pop(state, 3);
 }

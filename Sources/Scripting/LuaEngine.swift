@@ -1,3 +1,4 @@
+import CLua
 import GrepvineDataTypes
 import GrepvineDistCore
 public import GrepvineEngine
@@ -6,18 +7,72 @@ extension NodeScriptEngine {
     /// Lua 5.1 with the `redis`, `cjson`, `cmsgpack`, `bit` and `struct` libraries, as in Redis.
     ///
     ///     configuration.node.scriptEngine = .lua
-    public static let lua = NodeScriptEngine(LuaEngine())
+    public static let lua = NodeScriptEngine { LuaEngine() }
 }
 
-/// The Lua implementation of `ScriptEngine`. It is stateless: each script runs in a new
-/// interpreter.
-struct LuaEngine: ScriptEngine {
+/// The Lua implementation of `ScriptEngine`. Scripts share one interpreter, which keeps them in
+/// compiled form. It is replaced after a run that could affect later ones (design decision 0092).
+final class LuaEngine: ScriptEngine {
+    /// Limits a script to a few tenths of a second, because it blocks the node's thread.
+    private static let maxInstructions: Int32 = 20_000_000
+    private static let maxMemory = 32 << 20
+    private static let outOfMemory = "OOM not enough memory to start the Lua interpreter"
+
+    private var interpreter: OpaquePointer?
+    /// The number of interpreters that this engine has created.
+    private(set) var interpreterCount = 0
+
+    deinit { if let interpreter { grepvine_lua_close(interpreter) } }
+
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in context: inout TransactionContext, assuming assume: ScriptAssumption?
+        in context: inout TransactionContext, assuming assume: ScriptAssumption
     ) -> CommandReply {
-        LuaScriptRun.run(script, keys: keys, arguments: arguments, in: &context, assuming: assume)
+        withoutActuallyEscaping(assume) { assume in
+            let run = LuaScriptRun(context, assume)
+            let reply = withScript(script, for: run) { lua, state, isCompiled in
+                guard isCompiled else { return run.errorReply(state) }
+                let reply = run.execute(in: lua, state, keys: keys, arguments: arguments)
+                if let result = run.result { context = result }
+                context.scriptInstructions += Int(grepvine_lua_steps(lua))
+                return reply
+            }
+            return reply ?? .error(Self.outOfMemory)
+        }
     }
 
-    func compileError(in script: [UInt8]) -> String? { LuaScriptRun.compileError(in: script) }
+    func compileError(in script: [UInt8]) -> String? {
+        withScript(script, for: nil) { _, state, isCompiled -> String? in
+            guard !isCompiled, let error = lua_tolstring(state, -1, nil) else { return nil }
+            return "ERR Error compiling script (new function): \(String(cString: error))"
+        } ?? .some(Self.outOfMemory)
+    }
+
+    /// Calls `body` with the script's function on the stack, or with the compiler's error. Returns
+    /// nil if no interpreter can be created.
+    private func withScript<Result>(
+        _ script: [UInt8], for run: LuaScriptRun?,
+        _ body: (_ lua: OpaquePointer, _ state: OpaquePointer, _ isCompiled: Bool) -> Result
+    ) -> Result? {
+        guard let lua = interpreter.take() ?? open() else { return nil }
+        defer {
+            if grepvine_lua_end(lua) == 1 { interpreter = lua } else { grepvine_lua_close(lua) }
+        }
+        let state = grepvine_lua_begin(lua, run.map { Unmanaged.passUnretained($0).toOpaque() })!
+        let failed = script.withUnsafeBytes { bytes in
+            grepvine_lua_load(
+                lua, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), bytes.count)
+        }
+        return withExtendedLifetime(run) { body(lua, state, failed == 0) }
+    }
+
+    private func open() -> OpaquePointer? {
+        interpreterCount += 1
+        let version = ServerVersion.redisVersion
+        // `redis.REDIS_VERSION_NUM` has one byte per version component.
+        let number = version.split(separator: ".").reduce(0) { $0 << 8 | (Int32($1) ?? 0) }
+        return grepvine_lua_open(Self.maxMemory, Self.maxInstructions, version, number) {
+            Unmanaged<LuaScriptRun>.fromOpaque($0!).takeUnretainedValue().call($1!, $2)
+        }
+    }
 }

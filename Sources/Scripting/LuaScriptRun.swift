@@ -6,9 +6,6 @@ import GrepvineEngine
 /// One execution of a Lua script (design decision 0034). The script's commands read and change a
 /// `TransactionContext`, not the store, so the script can be rerun.
 final class LuaScriptRun {
-    /// Limits a script to a few tenths of a second, because it blocks the node's thread.
-    private static let maxInstructions: Int32 = 20_000_000
-    private static let maxMemory = 32 << 20
     /// Maximum nesting depth of tables in a script's reply.
     private static let maxReplyDepth = 7
     private static let maxReplyElements = 1 << 20
@@ -24,55 +21,25 @@ final class LuaScriptRun {
     var usesRESP3 = false
     /// Whether the script ran to its end without raising an error.
     private var hasReturned = false
-    /// Supplies assumed values for keys that the script accesses but the node has not fetched yet,
-    /// so that the script can continue. If nil, the script is rerun after each such key is fetched.
-    private let assume: ScriptAssumption?
+    private let assume: ScriptAssumption
 
-    private init(_ context: TransactionContext, _ assume: ScriptAssumption?) {
+    init(_ context: TransactionContext, _ assume: @escaping ScriptAssumption) {
         self.context = context
         self.assume = assume
     }
 
-    /// Runs a script with the given `KEYS` and `ARGV`. If the script raises an error, its writes
-    /// are discarded. A script that returns an error reply keeps them.
-    static func run(
-        _ text: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in context: inout TransactionContext, assuming assume: ScriptAssumption? = nil
-    ) -> CommandReply {
-        let run = LuaScriptRun(context, assume)
-        let reply = run.run(text, keys, arguments)
-        if run.hasReturned || run.context.missingInput != nil { context = run.context }
-        return reply
-    }
+    /// The context after the run; nil if the script raised an error, which discards its writes. A
+    /// script that returns an error reply keeps them.
+    var result: TransactionContext? { hasReturned || context.missingInput != nil ? context : nil }
 
-    private func run(
-        _ text: [UInt8], _ keys: [[UInt8]], _ arguments: ArraySlice<[UInt8]>
+    /// Runs the function on top of the stack with the given `KEYS` and `ARGV`.
+    func execute(
+        in lua: OpaquePointer, _ state: OpaquePointer, keys: [[UInt8]],
+        arguments: ArraySlice<[UInt8]>
     ) -> CommandReply {
-        let opaqueSelf = Unmanaged.passUnretained(self).toOpaque()
-        let opened = grepvine_lua_open(
-            Self.maxMemory, Self.maxInstructions,
-            { opaqueSelf, state, count in
-                let run = Unmanaged<LuaScriptRun>.fromOpaque(opaqueSelf!).takeUnretainedValue()
-                return run.call(state!, count)
-            }, opaqueSelf)
-        guard let lua = opened else {
-            return .error("OOM not enough memory to start the Lua interpreter")
-        }
-        defer { grepvine_lua_close(lua) }
-        let state = grepvine_lua_state(lua)!
-        pushVersion(state)
-        push(keys[...], "KEYS", state)
-        push(arguments, "ARGV", state)
-        let failed = text.withUnsafeBytes { bytes in
-            grepvine_lua_run(
-                lua, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), text.count)
-        }
-        guard failed == 0 else {
-            let isTable = lua_type(state, -1) == LUA_TTABLE
-            let scriptError = isTable ? field("err", of: lua_gettop(state), state) : nil
-            return .error(
-                Self.withErrorPrefix(scriptError.map { Array($0.utf8) } ?? string(-1, state)))
-        }
+        push(strings: keys[...], state)
+        push(strings: arguments, state)
+        guard grepvine_lua_run(lua) == 0 else { return errorReply(state) }
         let reply = reply(-1, state, depth: 0)
         guard replyBytes <= Self.maxReplyBytes else {
             return .error(
@@ -83,6 +50,13 @@ final class LuaScriptRun {
         return reply
     }
 
+    /// Converts the error on top of the stack.
+    func errorReply(_ state: OpaquePointer) -> CommandReply {
+        let isTable = lua_type(state, -1) == LUA_TTABLE
+        let scriptError = isTable ? field("err", of: lua_gettop(state), state) : nil
+        return .error(Self.withErrorPrefix(scriptError.map { Array($0.utf8) } ?? string(-1, state)))
+    }
+
     /// Prepends `ERR` unless the message already starts with an upper-case error prefix. Command
     /// errors have one; Lua's own errors do not.
     private static func withErrorPrefix(_ text: [UInt8]) -> String {
@@ -91,46 +65,12 @@ final class LuaScriptRun {
         return (hasCode ? "" : "ERR ") + String(decoding: text, as: UTF8.self)
     }
 
-    /// Compiles a script without running it. Returns the error reply, or nil if the script is
-    /// valid.
-    static func compileError(in text: [UInt8]) -> String? {
-        let noCallback: grepvine_lua_call = { _, _, _ in 0 }
-        guard let lua = grepvine_lua_open(maxMemory, maxInstructions, noCallback, nil) else {
-            return "OOM not enough memory to start the Lua interpreter"
-        }
-        defer { grepvine_lua_close(lua) }
-        let failed = text.withUnsafeBytes { bytes in
-            grepvine_lua_check(
-                lua, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), text.count)
-        }
-        guard failed != 0, let error = lua_tolstring(grepvine_lua_state(lua), -1, nil) else {
-            return nil
-        }
-        return "ERR Error compiling script (new function): \(String(cString: error))"
-    }
-
-    /// Sets `redis.REDIS_VERSION` and `redis.REDIS_VERSION_NUM`, which has one byte per version
-    /// component.
-    private func pushVersion(_ state: OpaquePointer) {
-        let text = ServerVersion.redisVersion
-        let number = text.split(separator: ".").reduce(0) { $0 << 8 | (Int($1) ?? 0) }
-        lua_getfield(state, LUA_GLOBALSINDEX, "redis")
-        push(Array(text.utf8), state)
-        lua_setfield(state, -2, "REDIS_VERSION")
-        lua_pushnumber(state, Double(number))
-        lua_setfield(state, -2, "REDIS_VERSION_NUM")
-        lua_settop(state, -2)
-    }
-
-    /// Sets the global `name` to an array of strings.
-    private func push(_ strings: ArraySlice<[UInt8]>, _ name: String, _ state: OpaquePointer) {
-        push(Array(name.utf8), state)
+    private func push(strings: ArraySlice<[UInt8]>, _ state: OpaquePointer) {
         lua_createtable(state, Int32(clamping: strings.count), 0)
         for (index, string) in strings.enumerated() {
             push(string, state)
             lua_rawseti(state, -2, Int32(clamping: index + 1))
         }
-        lua_rawset(state, LUA_GLOBALSINDEX)
     }
 
     func push(_ string: [UInt8], _ state: OpaquePointer) {
@@ -148,8 +88,8 @@ final class LuaScriptRun {
 
     /// Executes one `redis.call` or library call and pushes its result. Returns 1 if that is an
     /// error message, otherwise 0.
-    private func call(_ state: OpaquePointer, _ count: Int32) -> Int32 {
-        if lua_type(state, 1) == LUA_TSTRING, string(1, state).first == UInt8(ascii: " ") {
+    func call(_ state: OpaquePointer, _ count: Int32) -> Int32 {
+        if lua_type(state, 1) == LUA_TSTRING, lua_tolstring(state, 1, nil).pointee == 0x20 {
             return callLibrary(state, count)
         }
         let command = (1...count).map { index in
@@ -157,8 +97,8 @@ final class LuaScriptRun {
                 ? Array(Self.argument(lua_tonumber(state, index)).utf8) : string(index, state)
         }
         var reply = context.performInScript(command)
-        while let assume, case .keys(let keys)? = context.missingInput {
-            assume(keys, &context)
+        while case .keys(let keys)? = context.missingInput, let values = assume(keys) {
+            context.assume(values, for: keys)
             reply = context.performInScript(command)
         }
         if case .error(let text) = reply {
@@ -341,7 +281,7 @@ final class LuaScriptRun {
         _ name: String, of table: Int32, _ type: Int32, _ state: OpaquePointer,
         _ body: (Int32) -> Result?
     ) -> Result? {
-        push(Array(name.utf8), state)
+        lua_pushstring(state, name)
         lua_rawget(state, table)
         defer { lua_settop(state, -2) }
         return lua_type(state, -1) == type ? body(lua_gettop(state)) : nil

@@ -104,7 +104,7 @@ extension Simulator {
         runFinalReads()
         checkChunks()
         checkRedisHistory()
-        for process in machines.compactMap(\.process) { countReroutedRequests(of: process) }
+        for process in machines.compactMap(\.process) { countRareEvents(of: process) }
     }
 
     private func countKindOfRun() {

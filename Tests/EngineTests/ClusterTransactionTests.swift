@@ -255,6 +255,20 @@ struct TransactionQueueTests {
         #expect(unblocked == [[3], []])
     }
 
+    @Test("followers share a key with their leader and wait for no transaction outside the group")
+    func followers() {
+        var queue = TransactionQueue()
+        let keys: [[Key]] = [
+            ["a", "b"], ["x"], ["a", "c"], ["c"], ["b"], ["b", "x"], ["b"], ["a"],
+        ]
+        for (id, keys) in zip(1..., keys) { queue.add(UInt64(id), keys: keys, weight: 1) }
+        let started = [queue.takeReady(), queue.takeReady()]
+        #expect(started == [1, 2])
+        #expect(queue.followers(of: 1, atMost: 10) { _ in true } == [3, 8, 5])
+        #expect(queue.followers(of: 1, atMost: 10) { $0 != 3 } == [5])
+        #expect(queue.followers(of: 1, atMost: 2) { _ in true } == [3, 5])
+    }
+
     @Test("a heavy transaction waits for other heavy ones, and a light one passes it")
     func weight() {
         var queue = TransactionQueue()

@@ -87,12 +87,53 @@ struct SandboxTests {
         #expect(client.call("EXISTS", "k") == ":0\r\n")
     }
 
-    @Test("a script's changes to libraries and metatables do not reach the next script")
-    func isolation() {
-        let change = "getmetatable('').__index = {} redis.sha1hex = nil rawset(_G, 'left', 1)"
+    /// Describes everything that a script can reach from its globals and from strings.
+    private static let snapshot = """
+        local lines, seen = {}, {}
+        local function visit(path, value)
+          lines[#lines + 1] = path .. ':' .. type(value)
+          if type(value) ~= 'table' or seen[value] then return end
+          seen[value] = true
+          for key, item in pairs(value) do visit(path .. '.' .. tostring(key), item) end
+          lines[#lines + 1] = path .. tostring(select(2, pcall(function() return value[1] end)))
+        end
+        visit('', _G)
+        visit('meta', getmetatable(''))
+        table.sort(lines)
+        return {redis.sha1hex(table.concat(lines)), ('a'):len(), cjson.encode(1.23456),
+          tostring(pcall(cjson.encode, 1/0)), type(redis.call('get', 'none')), #KEYS, #ARGV}
+        """
+
+    @Test(
+        "a script's changes to libraries and metatables do not reach the next script",
+        arguments: [
+            "getmetatable('').__index = {}", "getmetatable('').__index.len = nil",
+            "redis.sha1hex = nil", "server.extra = 1", "rawset(_G, 'left', 1)", "type = nil",
+            "_G._G.string = 1", "rawset(math, 'pi', 'x').e = 1", "table.insert(table, 1)",
+            "table.insert(_G, 1)", "pcall(setmetatable, bit, {})", "KEYS[1], ARGV[1] = 'a', 'b'",
+            "select(2, pairs(os)).clock = nil", "rawget(_G, 'struct').pack = nil",
+            "for _, t in next, _G do if type(t) == 'table' then rawset(t, 'x', 1) end end",
+            "loadstring('cmsgpack.pack = nil')()", "cjson.encode_number_precision(2)",
+            "coroutine.wrap(function() coroutine.yield = 1 end)()", "redis.setresp(3)",
+            "cjson.encode_invalid_numbers(true)",
+        ])
+    func isolation(_ change: String) {
+        let before = run(Self.snapshot)
+        #expect(before.hasPrefix("*7"), "\(before)")
         #expect(run(change) == "$-1\r\n")
-        let check = "return {('a'):len(), #redis.sha1hex(''), rawget(_G, 'left')}"
-        #expect(run(check) == "*2\r\n:1\r\n:40\r\n")
+        #expect(run(Self.snapshot) == before)
+    }
+
+    @Test("a script sees its own changes to a library")
+    func ownChanges() {
+        #expect(
+            run("string.twice = function(s) return #s * 2 end return ('ab'):twice()") == ":4\r\n")
+    }
+
+    @Test("each run gets the full limits, whatever earlier runs have used")
+    func limitsPerRun() {
+        let script = "local s = ('x'):rep(1024):rep(2048) for i = 1, 6e6 do end return #s"
+        for _ in 0..<5 { #expect(run(script) == ":2097152\r\n") }
     }
 
     @Test("a script's seed does not determine the random numbers of the next script")

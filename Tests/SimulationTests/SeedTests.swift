@@ -86,6 +86,13 @@ struct SeedTests {
         #expect(report.jobs > 50)
     }
 
+    @Test("transactions that commit in groups stay serializable under faults")
+    func groupedTransactions() {
+        let reports = ([6, 12, 18] as [UInt64]).map { Self.run($0, revision: 6) }
+        #expect(reports.flatMap(\.violations) == [])
+        #expect(reports.contains { $0.coverage["grouped transaction"] != nil })
+    }
+
     @Test("the simulator detects a partially applied transaction (C5)")
     func findsPartialTransactions() {
         var options = SimulationOptions()

@@ -12,16 +12,27 @@ typedef int (*grepvine_lua_call)(void *context, lua_State *state, int count);
 
 typedef struct grepvine_lua grepvine_lua;
 
-/// Creates an interpreter with the table, string and math libraries and no I/O. A script may use at
-/// most `memory` bytes and `steps` instructions. Returns null if allocation fails.
-grepvine_lua *grepvine_lua_open(size_t memory, int steps, grepvine_lua_call call, void *context);
+/// Creates an interpreter with the table, string and math libraries and no I/O. Each run may use at
+/// most `memory` bytes and `steps` instructions. `version` and `version_number` are the Redis
+/// version that scripts see. Returns null if allocation fails.
+grepvine_lua *grepvine_lua_open(
+    size_t memory, int steps, const char *version, int version_number, grepvine_lua_call call);
 void grepvine_lua_close(grepvine_lua *lua);
-lua_State *grepvine_lua_state(grepvine_lua *lua);
 
-/// Runs a script and leaves its result on the stack. Returns 1 if the result is an error, otherwise
-/// 0.
-int grepvine_lua_run(grepvine_lua *lua, const char *text, size_t length);
+/// Begins a run, whose callbacks receive `context`. The caller must not change the values that are
+/// on the stack already.
+lua_State *grepvine_lua_begin(grepvine_lua *lua, void *context);
 
-/// Compiles a script without running it. On a syntax error, returns 1 and leaves the message on the
-/// stack.
-int grepvine_lua_check(grepvine_lua *lua, const char *text, size_t length);
+/// Pushes the function of a script, which is compiled unless an earlier run has done so. Returns 1
+/// if it pushed an error message instead, otherwise 0.
+int grepvine_lua_load(grepvine_lua *lua, const char *text, size_t length);
+
+/// Pops a script's function and the tables `KEYS` and `ARGV`, which were pushed in this order, runs
+/// the script and pushes its result. Returns 1 if the result is an error, otherwise 0.
+int grepvine_lua_run(grepvine_lua *lua);
+
+/// The number of instructions that the run has executed, rounded down to a multiple of 200.
+int grepvine_lua_steps(grepvine_lua *lua);
+
+/// Ends a run. Returns 1 if the interpreter may be used again; otherwise the caller must close it.
+int grepvine_lua_end(grepvine_lua *lua);

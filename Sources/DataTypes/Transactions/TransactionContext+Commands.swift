@@ -10,6 +10,27 @@ extension TransactionContext {
         uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.arity) }
     ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.arity) }) { $1 }
 
+    /// A command as `perform` executes it.
+    struct Entry: Sendable {
+        /// The name in lower case.
+        let name: [UInt8]
+        let arity: Int
+        /// Nil for a single-key command, which runs as an `AtomicCommand`.
+        let handler: MultiKeyCommand.Handler?
+    }
+
+    private static let entries: [String: Entry] = Dictionary(
+        uniqueKeysWithValues: arities.map { name, arity in
+            (name, Entry(name: Array(name.utf8), arity: arity, handler: handlers[name]))
+        })
+
+    /// Returns a command's name in lower case, and its entry if a transaction can contain it.
+    static func entry(named bytes: [UInt8]) -> (name: String, entry: Entry?) {
+        let name = String(
+            decoding: bytes.map { (65...90).contains($0) ? $0 | 0x20 : $0 }, as: UTF8.self)
+        return (name, entries[name])
+    }
+
     private static let keyPositions: [String: KeySpec] = Dictionary(
         uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.keys.keySpec) }
     ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.keys) }) { $1 }

@@ -22,6 +22,8 @@ package struct TransactionContext: Sendable {
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
     package var receivers: [[UInt8]: Int] = [:]
+    /// The approximate number of instructions that scripts have executed.
+    package var scriptInstructions = 0
     /// The command to use for retries of a blocking command, if it differs from the original.
     package var rewrittenCommand: [[UInt8]]?
     private let keysByPattern: [[UInt8]: [Key]]
@@ -76,15 +78,7 @@ package struct TransactionContext: Sendable {
     /// `missingInput` is set, later commands are skipped.
     package mutating func perform(_ command: [[UInt8]]) -> CommandReply {
         guard missingInput == nil else { return Self.missingInputReply }
-        // A step of a multi-key command is undone together with that command.
-        guard undoLog == nil else { return execute(command) }
-        undoLog = []
-        let reply = execute(command)
-        let replaced = undoLog.take() ?? []
-        if case .error = reply {
-            for (key, value) in replaced.reversed() { values[key] = value }
-        }
-        return reply
+        return execute(command)
     }
 
     /// Whether `perform(singleKeyCommands:)` accepts the command.
@@ -150,38 +144,24 @@ package struct TransactionContext: Sendable {
     }
 
     private mutating func execute(_ command: [[UInt8]]) -> CommandReply {
-        var arguments = command
-        arguments[0] = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
-        let name = String(decoding: arguments[0], as: UTF8.self)
+        let (name, entry) = Self.entry(named: command[0])
         do throws(CommandFailure) {
-            guard
-                Self.arities[name].map({ $0 < 0 ? arguments.count >= -$0 : arguments.count == $0 })
-                    ?? true
-            else {
-                throw CommandFailure(text: "ERR wrong number of arguments for '\(name)' command")
-            }
-            if let handler = Self.handlers[name] {
-                let reply = try handler(&self, CommandArguments(arguments))
-                try reply.checkSize()
-                return reply
-            }
-            guard AtomicCommand.isKnown(name) else {
+            guard let entry else {
                 throw CommandFailure(
                     text: "ERR '\(name)' is not allowed in a transaction or script")
             }
-            guard arguments.count > 1 else { throw .wrongArity }
-            let key = arguments.remove(at: 1)
-            var value = try stored(key)
-            let chunks = try loadedChunks(of: value, Key(key))
-            value?.loadedChunks = chunks
-            let reply = AtomicCommand(arguments).apply(inBatchTo: &value, context.on(Key(key)))
-            if let missingChunks = value?.missingChunks, !missingChunks.isEmpty {
-                missingInput = .keys(
-                    missingChunks.map { InternalKey.chunk($0, of: Key(key)) })
-                return Self.missingInputReply
+            guard entry.arity < 0 ? command.count >= -entry.arity : command.count == entry.arity
+            else {
+                throw CommandFailure(text: "ERR wrong number of arguments for '\(name)' command")
             }
-            update(Key(key), to: value)
-            if name == "set", reply == .ok { overwrittenKeys.insert(Key(key)) }
+            if let handler = entry.handler {
+                return try execute(handler, CommandArguments([entry.name] + command.dropFirst()))
+            }
+            guard command.count > 1 else { throw .wrongArity }
+            var arguments = Array(command.dropFirst())
+            arguments[0] = entry.name
+            let reply = try apply(AtomicCommand(arguments), to: Key(command[1]))
+            if name == "set", reply == .ok { overwrittenKeys.insert(Key(command[1])) }
             return reply
         } catch {
             if !error.missingChunks.isEmpty {
@@ -189,6 +169,41 @@ package struct TransactionContext: Sendable {
             }
             return missingInput == nil ? .error(error.text) : Self.missingInputReply
         }
+    }
+
+    /// Runs the handler of a multi-key command, and undoes its changes if it fails.
+    private mutating func execute(
+        _ handler: MultiKeyCommand.Handler, _ arguments: CommandArguments
+    ) throws(CommandFailure) -> CommandReply {
+        // A step of a multi-key command is undone together with that command.
+        let isOutermost = undoLog == nil
+        if isOutermost { undoLog = [] }
+        var hasFailed = true
+        defer {
+            if isOutermost, let replaced = undoLog.take(), hasFailed {
+                for (key, value) in replaced.reversed() { values[key] = value }
+            }
+        }
+        let reply = try handler(&self, arguments)
+        try reply.checkSize()
+        if case .error = reply {} else { hasFailed = false }
+        return reply
+    }
+
+    private mutating func apply(
+        _ command: AtomicCommand, to key: Key
+    ) throws(CommandFailure) -> CommandReply {
+        var value = try stored(key.bytes)
+        let chunks = try loadedChunks(of: value, key)
+        value?.loadedChunks = chunks
+        let reply = command.apply(inBatchTo: &value, context.on(key))
+        if let missingChunks = value?.missingChunks, !missingChunks.isEmpty {
+            missingInput = .keys(missingChunks.map { InternalKey.chunk($0, of: key) })
+            return Self.missingInputReply
+        }
+        if case .error = reply { return reply }
+        update(key, to: value)
+        return reply
     }
 
     /// Executes a command for a script, translating key names to and from the selected database.

@@ -107,7 +107,8 @@ extension AtomicCommandCoordinator {
         _ key: Key, by batch: [QueuedCommand], _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) -> Bool {
-        guard !batch.contains(where: \.command.isNoOp) else { return true }
+        // A script gets no dry run, so that it runs only once.
+        if batch.contains(where: { $0.command.isNoOp || $0.command.isScript }) { return true }
         guard batch.contains(where: \.command.mayWrite) else { return false }
         let partition = Partition(of: key)
         guard replica.state(of: partition, context).countsForQuorum else { return true }
@@ -116,12 +117,12 @@ extension AtomicCommandCoordinator {
         let stored = replica.loadRecord(key, partition, &context)
         var value = stored.flatMap { $0.isLive(at: context.now.wall) ? StoredValue($0) : nil }
         let version = stored?.version ?? .zero
-        return apply(batch, on: key, to: &value, version, &context).hasChanged
+        return apply(batch, on: key, to: &value, version, &context, &replica).hasChanged
     }
 
     private mutating func apply(
         _ batch: [QueuedCommand], on key: Key, to value: inout StoredValue?, _ version: Version,
-        _ context: inout NodeContext
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> (replies: [CommandReply], hasChanged: Bool) {
         var commandContext = AtomicCommand.Context(
             now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version
@@ -153,12 +154,8 @@ extension AtomicCommandCoordinator {
             commandContext.microseconds = microseconds(at: context.now.wall)
             if command.hasVersionCondition, value != before { commandContext.version = nil }
             if command.isScript {
-                // Without a script interpreter, reply with an error that makes the node that
-                // received the script run it itself, as a transaction.
-                let engine = context.configuration.scriptEngine?.interpreter
                 replies.append(
-                    engine?.run(command, on: key, value: &value, commandContext)
-                        ?? .error(ScriptError.needsTransaction))
+                    command.runScript(on: key, value: &value, commandContext, &context, &replica))
             } else {
                 replies.append(command.apply(inBatchTo: &value, commandContext))
             }
@@ -201,7 +198,8 @@ extension AtomicCommandCoordinator {
         let before = value
         if round.chunks.isEvicted { value = nil }
         let hasChanged: Bool
-        (round.replies, hasChanged) = apply(round.batch, on: key, to: &value, version, &context)
+        (round.replies, hasChanged) = apply(
+            round.batch, on: key, to: &value, version, &context, &replica)
         if let missing = value?.missingChunks, !missing.isEmpty {
             return loadChunks(missing, of: key, outcome, &context, &replica)
         }

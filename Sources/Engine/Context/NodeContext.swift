@@ -63,6 +63,9 @@ package struct NodeContext: ~Copyable {
     package var metrics = NodeMetrics()
     var warnings = WarningRateLimits()
 
+    /// The interpreter of this node's scripts; nil if scripting is off.
+    package let scriptEngine: (any ScriptEngine)?
+
     private var lastID: UInt64
     /// Always nil. An existential property makes the struct address-only (never held in registers).
     /// Without it, the compiler's move checker takes minutes on this large type
@@ -85,6 +88,7 @@ package struct NodeContext: ~Copyable {
         time = ClusterTime(at: now)
         timers = Timers(now: now.instant)
         lastID = firstID
+        scriptEngine = configuration.scriptEngine?.makeEngine()
         clusterMaxValueSize = configuration.limits.maxValueSize
         retryNanoseconds = configuration.timeouts.retry.wholeNanoseconds
         metrics.started = now.wall

@@ -72,6 +72,8 @@ package struct NodeMetrics: Sendable {
     package var abandonedPromises: UInt64 = 0
     /// Transactions of other coordinators whose writes this node completed.
     package var transactionsRecovered: UInt64 = 0
+    /// Transactions that shared the rounds of an earlier transaction on the same key.
+    package var transactionsGrouped: UInt64 = 0
     package var versionsReused: UInt64 = 0
     package var readRepairs: UInt64 = 0
     package var readHedges: UInt64 = 0
@@ -204,6 +206,11 @@ extension PrometheusRenderer {
             "Scripts, transactions and multi-key commands whose writes this node completed "
                 + "because their coordinator was dead or slow.",
             metrics.transactionsRecovered)
+        report.counter(
+            "transactions_grouped_total",
+            "Scripts, transactions and multi-key commands that shared the commit of an earlier "
+                + "one on the same key.",
+            metrics.transactionsGrouped)
         report.counter(
             "versions_reused_total",
             "Records this node rejected because it stores a different value under the same key "

@@ -47,7 +47,7 @@ extension AtomicCommandCoordinator {
             transactions[id]?.deadline = context.now.instant + context.timeouts.operation * steps
         }
         refreshSpaceReports(&context)
-        read(run.keys, for: id, &context, &replica)
+        read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
     }
 
     private mutating func read(
@@ -67,9 +67,6 @@ extension AtomicCommandCoordinator {
         continueReading(id, &context, &replica)
     }
 
-    /// Size in bytes assumed for a value that this node does not store.
-    private static let remoteValueEstimate = 8 << 10
-
     /// Reads the next keys, or executes the transaction if none is left or a read has failed.
     private mutating func continueReading(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -81,12 +78,7 @@ extension AtomicCommandCoordinator {
         }
         // The reads of a single node finish at once, and each further step would nest its calls.
         let isLocal = context.isSoleOwner
-        let keys = run.unread.takeStep { key in
-            guard !isLocal else { return 0 }
-            let partition = Partition(of: key)
-            return context.isOwner(of: partition)
-                ? replica.valueLength(of: key, partition) : Self.remoteValueEstimate
-        }
+        let keys = run.unread.takeStep { isLocal ? 0 : replica.expectedLength(of: $0, context) }
         run.outstanding = keys.count
         if !run.isProbing {
             let wall = context.now.wall + run.ballotLead(roundTrip: context.nearestRoundTrip)
@@ -145,27 +137,20 @@ extension AtomicCommandCoordinator {
             transactions[id] = run
             return conclude(id, error, &context, &replica)
         }
-        var transactionContext = TransactionContext(
-            values, keysByPattern: run.transaction.keysByPattern,
-            database: run.transaction.database,
-            isReadOnly: run.transaction.isReadOnly,
-            AtomicCommand.Context(
-                now: context.now.wall, microseconds: microseconds(at: context.now.wall),
-                maxValueSize: context.clusterMaxValueSize))
-        transactionContext.permissions = run.transaction.permissions
-        transactionContext.receivers = run.receivers.byChannel
-        var assumed: [Key] = []
-        let engine = context.configuration.scriptEngine?.interpreter
-        run.reply = run.transaction.run(in: &transactionContext, engine: engine) { keys in
-            assumed += keys
-            return keys.map { replica.localValue(of: $0, &context) }
+        let execution = execute(
+            run.transaction, on: values, receivers: run.receivers.byChannel, &context, &replica)
+        let assumed = execution.assumedKeys
+        if !execution.isFinal, !run.followers.isEmpty {
+            dissolveGroup(ledBy: id)
+            (run.followers, run.runsAlone) = ([], true)
         }
-        if !assumed.isEmpty, transactionContext.missingInput == nil {
+        if !assumed.isEmpty, execution.result.missingInput == nil {
             return read(assumed, for: id, &context, &replica)
         }
-        run.messages = transactionContext.messages
-        transactions[id]?.messages = transactionContext.messages
-        switch transactionContext.missingInput {
+        (run.reply, run.messages) = (execution.reply, execution.result.messages)
+        run.bytesRead += execution.chunkBytes
+        transactions[id]?.messages = run.messages
+        switch execution.result.missingInput {
         case .keys(let keys): return read(keys + assumed, for: id, &context, &replica)
         case .keysMatching(let pattern):
             let request = run.request
@@ -175,13 +160,14 @@ extension AtomicCommandCoordinator {
             return context.effects.append(.listKeys(pattern, request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
-        let overwritten = transactionContext.overwrittenKeys
-        let changed = transactionContext.values.filter {
-            overwritten.contains($0.key) || run.values[$0.key] != .some($0.value)
+        var changed = execution.changes(from: run.values)
+        if !run.followers.isEmpty {
+            executeFollowers(of: &run, after: execution, &changed, &context, &replica)
+            transactions[id]?.followers = run.followers
         }
         guard !changed.isEmpty else {
             if run.transaction.blockTimeout != nil, run.reply == .null {
-                transactions[id]?.transaction.rewrite(transactionContext.rewrittenCommand)
+                transactions[id]?.transaction.rewrite(execution.result.rewrittenCommand)
                 return block(id, &context, &replica)
             }
             return finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
@@ -210,8 +196,11 @@ extension AtomicCommandCoordinator {
         guard let run = transactions[id] else { return }
         deleteObsoleteChunks(of: id, isCommitted: failure == nil, &context)
         if let failure {
-            return failure.code == .conflict
-                ? retryAfterConflict(id, &context, &replica)
+            if failure.code == .conflict { return retryAfterConflict(id, &context, &replica) }
+            dissolveGroup(ledBy: id)
+            // The failure may be due to a follower, so the leader tries again alone.
+            return !run.followers.isEmpty && context.now.instant < run.deadline
+                ? pause(id, for: .zero, &context, &replica)
                 : finishTransaction(id, .failure(failure), &context, &replica)
         }
         // The blocking command wrote only bookkeeping, such as a new consumer, and found no data.
@@ -253,17 +242,22 @@ extension AtomicCommandCoordinator {
         if isResolved { releaseIntents(id, &context, &replica) }
         guard let run = transactions.removeValue(forKey: id) else { return }
         spaceReservations.release(run.space)
-        let successors = transactionQueue.remove(id)
-        if case .failure = response {
-            for successor in successors { transactions[successor]?.followsFailure = true }
-        }
         context.metrics.atomicCommands += 1
+        var hasSucceeded = false
         if case .atomic = response {
+            hasSucceeded = true
             for (channel, payload) in run.messages {
                 context.events.append(.publish(payload, to: channel))
             }
         }
         context.reply(response, to: run.request)
+        // If it is certain that nothing was written, the followers stay queued.
+        let followers = hasSucceeded || !isResolved ? run.followers : []
+        let successors =
+            finishFollowers(followers, response, &context) + transactionQueue.remove(id)
+        if !hasSucceeded {
+            for successor in successors { transactions[successor]?.followsFailure = true }
+        }
     }
 
     /// Restarts a transaction that lost a conflict without writing anything, after a randomised
@@ -308,7 +302,7 @@ extension AtomicCommandCoordinator {
         if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
         guard run.pauseState != .none else { return }
         transactions[id]?.pauseState = .none
-        read(run.keys, for: id, &context, &replica)
+        read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
     }
 
     /// Cancels the transactions of a disconnected client. Transactions that have started to write
@@ -324,5 +318,17 @@ extension AtomicCommandCoordinator {
             transactions[id] = nil
             transactionQueue.remove(id)
         }
+    }
+}
+
+extension LocalReplica {
+    /// Size in bytes assumed for a value that this node does not store.
+    private static let remoteValueEstimate = 8 << 10
+
+    /// The expected size in bytes of a value that a transaction is about to read.
+    func expectedLength(of key: Key, _ context: borrowing NodeContext) -> Int {
+        let partition = Partition(of: key)
+        return context.isOwner(of: partition)
+            ? valueLength(of: key, partition) : Self.remoteValueEstimate
     }
 }

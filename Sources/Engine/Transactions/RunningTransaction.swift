@@ -54,6 +54,10 @@ struct RunningTransaction {
     var spaceDeadline = Instant.distantFuture
     /// Whether the transaction that was ahead of this one in the `TransactionQueue` has failed.
     var followsFailure = false
+    /// The queued transactions that commit together with the current attempt.
+    var followers: [TransactionFollower] = []
+    /// Whether the transaction was in a group that could not commit, and joins no other.
+    var runsAlone = false
     /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
     /// ballots to lock its keys.
     var commit: CommitRecord.ID?
@@ -107,7 +111,7 @@ struct RunningTransaction {
         earlierBytesRead = max(earlierBytesRead, bytesRead)
         (stage, failure, bytesRead) = (.reading, nil, 0)
         (values, versions, sizes) = ([:], [:], [:])
-        (unread, unwritten, records) = ([], [], [])
+        (unread, unwritten, records, followers) = ([], [], [], [])
         chunks = TransactionChunkState()
         // The next attempt may abort because of WATCH, and must then publish nothing.
         messages = []

@@ -10,7 +10,20 @@ package struct ScriptCache {
     private static let maxBytes = 16 << 20
 
     private var scripts: [String: [UInt8]] = [:]
+    /// The same scripts by a hash that is much cheaper than SHA-1. Of two scripts with equal
+    /// hashes, the one that was sent last is kept.
+    private var byHash: [UInt64: [UInt8]] = [:]
     private var bytes = 0
+
+    /// Returns the cached copy of a script that a client has sent, after adding it if it is new.
+    package mutating func source(_ text: UnsafeRawBufferPointer) -> [UInt8] {
+        let hash = FastHash.hash(text.bytes, seed: 0)
+        let script = Array(text)
+        if let known = byHash[hash], known == script { return known }
+        let digest = add(script)
+        byHash[hash] = scripts[digest]
+        return script
+    }
 
     @discardableResult
     package mutating func add(_ script: [UInt8]) -> String {
@@ -22,7 +35,9 @@ package struct ScriptCache {
         return digest
     }
 
-    package subscript(digest: String) -> [UInt8]? { scripts[digest.lowercasedKeyword] }
+    package subscript(digest: String) -> [UInt8]? {
+        scripts[digest] ?? scripts[digest.lowercasedKeyword]
+    }
 
-    package mutating func removeAll() { (scripts, bytes) = ([:], 0) }
+    package mutating func removeAll() { self = ScriptCache() }
 }

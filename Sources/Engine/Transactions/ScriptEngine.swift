@@ -2,16 +2,14 @@ package import GrepvineDataTypes
 package import GrepvineDistCore
 
 /// An interpreter for EVAL scripts (design decision 0057). It must be deterministic: a node runs a
-/// script again whenever the script needs a key that has not been read yet.
-package protocol ScriptEngine: Sendable {
+/// script again whenever the script needs a key that has not been read yet. No run may
+/// affect another.
+package protocol ScriptEngine: AnyObject {
     /// Runs a script with `KEYS` and `ARGV`. A script that raises an error leaves `transaction`
     /// unchanged; one that returns an error reply does not.
-    ///
-    /// - Parameter assume: Supplies values for unread keys. If nil, the script stops at the first
-    ///   such key.
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
-        in transaction: inout TransactionContext, assuming assume: ScriptAssumption?
+        in transaction: inout TransactionContext, assuming assume: ScriptAssumption
     ) -> CommandReply
 
     /// The error reply for a script that does not compile; nil if it does.
@@ -19,7 +17,8 @@ package protocol ScriptEngine: Sendable {
 }
 
 /// Supplies provisional values for unread keys, so that one run finds all keys that a script needs.
-package typealias ScriptAssumption = ([Key], inout TransactionContext) -> Void
+/// If it returns nil, the keys remain missing and the script's commands fail.
+package typealias ScriptAssumption = ([Key]) -> [StoredValue?]?
 
 /// Error replies about scripts that do not depend on the interpreter.
 package enum ScriptError {
@@ -32,17 +31,28 @@ package enum ScriptError {
     package static let needsTransaction = "ERR the script touches more keys than it was given"
 }
 
-extension ScriptEngine {
-    /// Runs a script as an atomic command on the one key that the proposer has read.
-    func run(
-        _ command: AtomicCommand, on key: Key, value: inout StoredValue?,
-        _ context: AtomicCommand.Context
+extension LocalReplica {
+    /// Returns this replica's copies of chunks, or nil if a key is not a chunk or has no copy. A
+    /// chunk is never written twice, so a run that uses these copies need not be repeated.
+    mutating func localChunks(_ keys: [Key], _ context: inout NodeContext) -> [StoredValue?]? {
+        guard keys.allSatisfy({ InternalKey.parseChunk($0.bytes) != nil }) else { return nil }
+        let chunks = keys.map { localValue(of: $0, &context) }
+        return chunks.allSatisfy { $0 != nil } ? chunks : nil
+    }
+}
+
+extension AtomicCommand {
+    /// Runs a script on the one key that the proposer has read. If the script needs more, or the
+    /// proposer has no engine, the reply makes the node that received it run it as a transaction.
+    func runScript(
+        on key: Key, value: inout StoredValue?, _ commandContext: Context,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> CommandReply {
-        var transaction = TransactionContext([key: value], context)
-        let reply = run(
-            command.arguments[1], keys: [key.bytes], arguments: command.arguments[2...],
-            in: &transaction,
-            assuming: nil)
+        guard let engine = context.scriptEngine else { return .error(ScriptError.needsTransaction) }
+        var transaction = TransactionContext([key: value], commandContext)
+        let reply = engine.run(
+            arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &transaction
+        ) { replica.localChunks($0, &context) }
         // A script that itself returns this error is rerun too, so it must not write here.
         let declined = CommandReply.error(ScriptError.needsTransaction)
         guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined

@@ -77,40 +77,35 @@ extension Transaction {
     ///   not been read. The script continues with them only to discover which other keys it needs.
     func run(
         in transactionContext: inout TransactionContext, engine: (any ScriptEngine)?,
-        guess: ([Key]) -> [StoredValue?]
+        guess: ScriptAssumption
     ) -> CommandReply {
-        withoutActuallyEscaping(guess) { guess in
-            let assume: ScriptAssumption = { keys, transactionContext in
-                transactionContext.assume(guess(keys), for: keys)
+        switch body {
+        case .command(let command):
+            return perform(command, in: &transactionContext, engine, guess)
+        case .commands(let commands):
+            var replies: [CommandReply] = []
+            while replies.count < commands.count {
+                let rest = commands[replies.count...]
+                let batch = Array(rest.prefix(while: TransactionContext.isSingleKeyCommand))
+                replies += transactionContext.perform(singleKeyCommands: batch)
+                guard let next = rest.dropFirst(batch.count).first else { break }
+                replies.append(perform(next, in: &transactionContext, engine, guess))
+                transactionContext.deferMissingChunks()
             }
-            switch body {
-            case .command(let command):
-                return perform(command, in: &transactionContext, engine, assume)
-            case .commands(let commands):
-                var replies: [CommandReply] = []
-                while replies.count < commands.count {
-                    let rest = commands[replies.count...]
-                    let batch = Array(rest.prefix(while: TransactionContext.isSingleKeyCommand))
-                    replies += transactionContext.perform(singleKeyCommands: batch)
-                    guard let next = rest.dropFirst(batch.count).first else { break }
-                    replies.append(perform(next, in: &transactionContext, engine, assume))
-                    transactionContext.deferMissingChunks()
-                }
-                transactionContext.requestDeferredChunks()
-                return .array(replies)
-            case .script(let text, let keys, let arguments):
-                return engine?.run(
-                    text, keys: keys, arguments: arguments[...], in: &transactionContext,
-                    assuming: assume)
-                    ?? .error(ScriptError.noEngine)
-            }
+            transactionContext.requestDeferredChunks()
+            return .array(replies)
+        case .script(let text, let keys, let arguments):
+            return engine?.run(
+                text, keys: keys, arguments: arguments[...], in: &transactionContext,
+                assuming: guess)
+                ?? .error(ScriptError.noEngine)
         }
     }
 
     private func perform(
         _ command: [[UInt8]], in transactionContext: inout TransactionContext,
         _ engine: (any ScriptEngine)?,
-        _ assume: @escaping ScriptAssumption
+        _ assume: ScriptAssumption
     ) -> CommandReply {
         if let database = Self.selectedDatabase(command) {
             transactionContext.database = database

@@ -56,6 +56,35 @@ struct TransactionQueue {
         return id
     }
 
+    /// Whether another transaction waits for a running one.
+    func hasSuccessors(_ id: UInt64) -> Bool {
+        entries[id]?.keys.contains { byKey[$0]?.last != id } ?? false
+    }
+
+    /// Returns the transactions that can run directly after a running one, in order. Each shares a
+    /// key with it, and waits only for it and for the earlier transactions of the result.
+    ///
+    /// - Parameters:
+    ///   - limit: How far the queue of each key is examined.
+    ///   - accepts: Whether to add a transaction that qualifies.
+    func followers(of id: UInt64, atMost limit: Int, accepts: (UInt64) -> Bool) -> [UInt64] {
+        guard let leader = entries[id], leader.isRunning else { return [] }
+        // The number of chosen transactions at the front of each key's queue.
+        var chosen = Dictionary(uniqueKeysWithValues: leader.keys.map { ($0, 1) })
+        var followers: [UInt64] = []
+        for key in leader.keys {
+            let queue = (byKey[key] ?? []).prefix(limit)
+            for next in queue.dropFirst(chosen[key] ?? 1) {
+                guard let keys = entries[next]?.keys,
+                    keys.allSatisfy({ byKey[$0]?[chosen[$0] ?? 0] == next }), accepts(next)
+                else { break }
+                for key in keys { chosen[key, default: 0] += 1 }
+                followers.append(next)
+            }
+        }
+        return followers
+    }
+
     /// Removes a queued or running transaction. Returns the transactions that waited only for it.
     @discardableResult
     mutating func remove(_ id: UInt64) -> [UInt64] {

@@ -52,7 +52,7 @@ struct ExecPlan {
             // A later EVALSHA of the same block needs the script before the transaction runs.
             if command.count == 3,
                 String(decoding: command[1], as: UTF8.self).uppercasedKeyword == "LOAD",
-                let engine = node.configuration.scriptEngine?.interpreter,
+                let engine = node.context.scriptEngine,
                 engine.compileError(in: command[2]) == nil
             {
                 node.scripts.add(command[2])
@@ -66,13 +66,13 @@ struct ExecPlan {
     private static func script(_ command: [[UInt8]], _ name: String, _ node: inout Node)
         -> [[UInt8]]?
     {
-        guard node.configuration.scriptEngine != nil,
+        guard node.context.scriptEngine != nil,
             let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
         else { return nil }
         let byHash = name.hasPrefix("evalsha")
         let digest = byHash ? String(decoding: command[1], as: UTF8.self) : ""
         guard let text = byHash ? node.scripts[digest] : command[1] else { return nil }
-        if !byHash { node.scripts.add(text) }
+        if !byHash { _ = text.withUnsafeBytes { node.scripts.source($0) } }
         let isReadOnly = name.hasSuffix("_ro") || ScriptingCommands.forbidsWrites(text)
         return [Array((isReadOnly ? "eval_ro" : "eval").utf8), text] + command[2...]
     }
@@ -131,7 +131,7 @@ extension RedisConnection {
                 reply(&output) { $0.appendError(error) }
             } else if step.spec.name.hasPrefix("eval") {
                 let message =
-                    node.configuration.scriptEngine == nil
+                    node.context.scriptEngine == nil
                     ? ScriptError.noEngine : ScriptingCommands.error(forCall: step.arguments)
                 reply(&output) { $0.appendError(message) }
             } else if step.spec.name == "grep" {

@@ -93,6 +93,12 @@ extension RedisConnection {
                 }
                 if command.count > 0 { batch.append(parse(command, parsedBatch.length, node)) }
                 if isInline, !batch.isEmpty { break parsing }
+                // The commands after a script wait for its reply, and would be parsed again then.
+                if let name = batch.last?.name, Self.isScript(name),
+                    parsedBatch.length < bytes.count
+                {
+                    break parsing
+                }
             }
         }
         if batch.count > 1, node.accessesStoreImmediately(readingAt: state.readLevel) {
@@ -133,7 +139,7 @@ extension RedisConnection {
     private func parse(_ command: RESPCommand, _ end: Int, _ node: borrowing Node) -> ParsedCommand
     {
         let name = Self.packed(decoder[command, 0])
-        guard command.count > 1 else {
+        guard command.count > 1, !Self.isScript(name) else {
             return ParsedCommand(
                 command: command, end: end, name: name, partition: Partition(number: 0),
                 hash: KeyHash(bits: 0))
@@ -145,6 +151,11 @@ extension RedisConnection {
         hashes.append(RecordStore.Prefetch(hash, for: replaces ? .write : .value))
         return ParsedCommand(
             command: command, end: end, name: name, partition: partition, hash: hash)
+    }
+
+    /// Whether a packed name is EVAL or EVALSHA, whose first argument is not a key.
+    private static func isScript(_ name: UInt64) -> Bool {
+        name == 0x65_76_61_6c || name == 0x65_76_61_6c_73_68_61
     }
 
     /// Packs a name of up to eight letters, in lower case, into one integer. Returns 0 for longer

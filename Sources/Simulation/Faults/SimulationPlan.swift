@@ -70,6 +70,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var isSynced: Bool
     /// Whether extra clients run the transaction, queue and lease workloads, as in one run in six.
     package private(set) var hasLedger: Bool
+    /// Whether those clients also send several transactions at once, which then commit in groups.
+    private(set) var hasTransactionBursts = false
     package private(set) var hotKeys: Int
     package private(set) var coldKeys: Int
     /// Maximum pause between two operations of a client.
@@ -105,7 +107,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 5
+    package static let latestRevision = 6
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -144,6 +146,7 @@ package struct SimulationPlan: Sendable {
         if revision >= 3, hasRedisClients { applyRevision3(seed: seed) }
         if revision >= 4 { applyRevision4(seed: seed) }
         if revision >= 5 { applyRevision5(seed: seed) }
+        hasTransactionBursts = revision >= 6 && hasLedger
     }
 
     /// Adds greps at QUORUM.

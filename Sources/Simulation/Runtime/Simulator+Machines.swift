@@ -66,7 +66,7 @@ extension Simulator {
         machine.isPaused = false
         machine.backlog = []
         checker.recordCrash(index)
-        countReroutedRequests(of: process)
+        countRareEvents(of: process)
         for (_, link) in process.links.sorted(by: { $0.key < $1.key }) {
             guard let connection = link.connection else { continue }
             connection.isCallerOpen = false

@@ -134,8 +134,10 @@ extension Simulator {
         writeCheckpoint(of: machine, leavesFiles: false)
     }
 
-    func countReroutedRequests(of process: SimulatedProcess) {
+    func countRareEvents(of process: SimulatedProcess) {
         let rerouted = Int(process.node.metrics.rebalance.reroutedRequests)
         if rerouted > 0 { count("rerouted request", times: rerouted) }
+        let grouped = Int(process.node.metrics.transactionsGrouped)
+        if grouped > 0 { count("grouped transaction", times: grouped) }
     }
 }

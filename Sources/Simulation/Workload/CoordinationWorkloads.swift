@@ -27,6 +27,16 @@ struct CoordinationWorkloads {
 
 extension Simulator {
     func beginLedgerCall(of client: Int, at machine: SimulatedMachine) {
+        if plan.hasTransactionBursts, random.oneIn(8) {
+            for _ in 0..<Int.random(in: 3...5, using: &random) {
+                if random.oneIn(4) {
+                    readLists(of: client, at: machine)
+                } else {
+                    transfer(of: client, at: machine)
+                }
+            }
+            return
+        }
         switch Int.random(in: 0..<16, using: &random) {
         case 0..<5: transfer(of: client, at: machine)
         case 5..<7: readLists(of: client, at: machine)

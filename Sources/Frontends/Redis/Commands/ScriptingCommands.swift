@@ -34,39 +34,38 @@ enum ScriptingCommands {
         ) { function($0, $1, output: &$3) },
     ]
 
+    private static let evalName = Array("eval".utf8)
+
     /// Implements `EVAL script numkeys [key …] [argument …]`. With `byHash`, the first argument is
     /// the script's SHA1 digest.
     private static func evaluate(
         _ client: RedisCommandContext, byHash: Bool = false, readOnly: Bool = false,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
     ) {
-        guard node.configuration.scriptEngine != nil else {
+        guard node.context.scriptEngine != nil else {
             return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
         }
         guard let keys = Int64(decimal: Array(arguments[2])), keys >= 0,
             keys <= arguments.count - 3,
-            let text = byHash ? node.scripts[String(argument: arguments[1])] : Array(arguments[1])
+            let text = byHash
+                ? node.scripts[String(argument: arguments[1])]
+                : node.scripts.source(arguments[1])
         else {
             let message = error(forCall: arguments.map { Array($0) })
             return client.reply(&output) { $0.appendError(message) }
         }
-        if !byHash { node.scripts.add(text) }
-        let keysAndArguments = arguments.dropFirst(3).map { Array($0) }
-        var transaction = Transaction(
-            .script(
-                text, keys: Array(keysAndArguments.prefix(Int(keys))),
-                arguments: Array(keysAndArguments.dropFirst(Int(keys)))))
+        let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
+        let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
+        var transaction = Transaction(.script(text, keys: names, arguments: values))
         transaction.database = client.state.database
         let isReadOnly = readOnly || forbidsWrites(text)
         transaction.isReadOnly = isReadOnly
         var requestKind = PendingCommand.RequestKind.transaction(transaction)
         // An atomic command may run on another node, which does not know the caller's rights.
         if keys == 1, client.state.database == 0, !isReadOnly,
-            client.caller.permissions.isUnrestricted,
-            Key.isValid(keysAndArguments[0])
+            client.caller.permissions.isUnrestricted, Key.isValid(names[0])
         {
-            let atomicCommand = AtomicCommand(
-                [Array("eval".utf8), text] + keysAndArguments.dropFirst())
+            let atomicCommand = AtomicCommand([evalName, text] + values)
             requestKind = .atomic(atomicCommand, key: 3, fallback: transaction)
         }
         // The keys that a script accesses are known only once it runs, so no other command of this
@@ -119,7 +118,7 @@ enum ScriptingCommands {
         switch (subcommand, arguments.count) {
         case ("LOAD", 3):
             let text = Array(arguments[2])
-            guard let engine = node.configuration.scriptEngine?.interpreter else {
+            guard let engine = node.context.scriptEngine else {
                 return client.reply(&output) { $0.appendError(ScriptError.noEngine) }
             }
             if let message = engine.compileError(in: text) {
