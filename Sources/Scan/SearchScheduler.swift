@@ -13,9 +13,8 @@ package struct SearchScheduler {
         var task: SearchTask
         let deadline: Instant
         var scan: UInt64
-        /// This search's own copy of the scan state, made once the scan that it shared with
-        /// identical searches has produced its first hits.
-        var search: SnapshotSearch?
+        /// Whether the search has received the first hits of its scan, and continues on its own.
+        var isForked = false
         /// Flow control credit: the number of batches that may be produced before more are
         /// requested.
         var credit = SearchScheduler.prefetchBatches + 1
@@ -32,8 +31,7 @@ package struct SearchScheduler {
     private struct SharedScan {
         var task: SearchTask
         var subscribers: [UInt64]
-        /// The state of the running scan, or nil until the scan starts.
-        var search: SnapshotSearch?
+        var hasStarted = false
         /// The first batch, which every subscriber receives. Nil until it is ready.
         var firstReport: SearchResultBatch?
         var workTime = Duration.zero
@@ -60,6 +58,10 @@ package struct SearchScheduler {
 
     private var subscribers: [UInt64: Subscriber] = [:]
     private var scans: [UInt64: SharedScan] = [:]
+    /// The states of the scans that have started, and of the forked searches. They are stored apart
+    /// because a second reference to a running search would make it copy its buffers.
+    private var scanStates: [UInt64: SnapshotSearch] = [:]
+    private var forkedStates: [UInt64: SnapshotSearch] = [:]
     /// The ID of the most recent scan for each group of identical searches, which a new search may
     /// be able to join.
     private var latestScans: [SharingKey: UInt64] = [:]
@@ -101,11 +103,11 @@ package struct SearchScheduler {
     /// snapshot; returns false otherwise. A scan that has not started adopts the snapshot of the
     /// task that joined last.
     private mutating func join(_ scanID: UInt64, _ task: SearchTask) -> Bool {
-        guard let scan = scans[scanID], scan.search == nil || task.mayJoin(scan.task)
+        guard let scan = scans[scanID], !scan.hasStarted || task.mayJoin(scan.task)
         else {
             return false
         }
-        if scan.search == nil { scans[scanID]?.task = task }
+        if !scan.hasStarted { scans[scanID]?.task = task }
         scans[scanID]?.subscribers.append(task.id)
         return true
     }
@@ -125,33 +127,40 @@ package struct SearchScheduler {
     /// Cancels a search. The report accounts for the wasted work, unless other searches still share
     /// the scan.
     package mutating func cancel(_ id: UInt64) -> SearchResultBatch? {
-        guard let subscriber = remove(id) else { return nil }
+        guard let subscriber = subscribers[id] else { return nil }
         var report = SearchResultBatch(id: id, state: .complete)
         report.isCancelled = true
-        report.isShared = subscriber.subscriber.isShared
-        report.work =
-            (subscriber.subscriber.search ?? subscriber.scan?.search)?.work ?? SearchStats()
+        report.isShared = subscriber.isShared
+        let isScanNeeded = scans[subscriber.scan]?.subscribers.count != 1
+        if subscriber.isForked || !isScanNeeded { report.work = work(of: id) }
+        remove(id)
         return report
+    }
+
+    /// The work that a search or its scan has done so far.
+    private func work(of id: UInt64) -> SearchStats {
+        forkedStates[id]?.work ?? subscribers[id].flatMap { scanStates[$0.scan]?.work }
+            ?? SearchStats()
     }
 
     /// Removes a search. Its scan is removed too, unless other searches share it; the scan's work
     /// is then attributed to one of them.
-    private mutating func remove(_ id: UInt64) -> (subscriber: Subscriber, scan: SharedScan?)? {
-        guard let subscriber = subscribers.removeValue(forKey: id) else { return nil }
+    private mutating func remove(_ id: UInt64) {
+        guard let subscriber = subscribers.removeValue(forKey: id) else { return }
         order.removeAll { $0 == id }
-        let scan = scans[subscriber.scan]
+        forkedStates[id] = nil
         scans[subscriber.scan]?.subscribers.removeAll { $0 == id }
         if let successor = scans[subscriber.scan]?.subscribers.first {
-            if !subscriber.isShared, subscriber.search == nil {
+            if !subscriber.isShared, !subscriber.isForked {
                 subscribers[successor]?.isShared = false
             }
-            return (subscriber, nil)
+            return
         }
-        scans[subscriber.scan] = nil
+        let scan = scans.removeValue(forKey: subscriber.scan)
+        scanStates[subscriber.scan] = nil
         if let scan, latestScans[SharingKey(scan.task)] == subscriber.scan {
             latestScans[SharingKey(scan.task)] = nil
         }
-        return (subscriber, scan)
     }
 
     /// Runs one time slice for the next search that has credit, and for all searches that share its
@@ -193,7 +202,7 @@ extension SearchScheduler {
         _ isCancelled: (UInt64) -> Bool
     ) -> [SearchResultBatch] {
         if subscriber.deadline <= clock() { return [finish(id, .timedOut)] }
-        if subscriber.search != nil { return [resume(id, clock, isCancelled)] }
+        if subscriber.isForked { return [resume(id, clock, isCancelled)] }
         if let front = scans[subscriber.scan]?.predecessor, let scan = scans[front],
             scan.firstReport == nil
         {
@@ -219,7 +228,7 @@ extension SearchScheduler {
         var search: SnapshotSearch
         do throws(PatternError) {
             // Move the search out of the dictionary to avoid a copy-on-write.
-            if let started = scans[scanID]?.search.take() {
+            if let started = scanStates.removeValue(forKey: scanID) {
                 search = started
             } else {
                 search = try SnapshotSearch(scan.task)
@@ -232,7 +241,8 @@ extension SearchScheduler {
         }
         let start = clock()
         let deadlines = scan.subscribers.map { ($0, subscribers[$0]!.deadline) }
-        let sliceEnd = deadlines.map(\.1).filter { $0 > start }.reduce(start + Self.timeSlice, min)
+        let sliceEnd = deadlines.map { $0.1 }.filter { $0 > start }.reduce(
+            start + Self.timeSlice, min)
         var report = search.report(
             shouldStop: {
                 let now = clock()
@@ -240,7 +250,8 @@ extension SearchScheduler {
             },
             shouldYield: { clock() >= sliceEnd })
         scans[scanID]?.workTime += clock() - start
-        scans[scanID]?.search = search
+        scans[scanID]?.hasStarted = true
+        scanStates[scanID] = search
         guard !report.hits.isEmpty || report.state.isFinal else { return progressReports(scanID) }
         report.work.nanoseconds = 0
         scans[scanID]?.firstReport = report
@@ -264,10 +275,12 @@ extension SearchScheduler {
     /// the first batch of hits.
     private mutating func fork(_ id: UInt64) -> [SearchResultBatch] {
         guard let subscriber = subscribers[id], let scan = scans[subscriber.scan],
-            let firstReport = scan.firstReport,
-            let search = scan.search
+            let firstReport = scan.firstReport
         else { return [] }
-        subscribers[id]?.search = search.forked(for: subscriber.task)
+        if !firstReport.state.isFinal {
+            forkedStates[id] = scanStates[subscriber.scan]?.forked(for: subscriber.task)
+        }
+        subscribers[id]?.isForked = true
         subscribers[id]?.workTime = scan.workTime
         return [deliver(firstReport, to: id)]
     }
@@ -275,7 +288,7 @@ extension SearchScheduler {
     private mutating func resume(
         _ id: UInt64, _ clock: () -> Instant, _ isCancelled: (UInt64) -> Bool
     ) -> SearchResultBatch {
-        var search = subscribers[id]!.search.take()!
+        var search = forkedStates.removeValue(forKey: id)!
         let deadline = subscribers[id]!.deadline
         let start = clock()
         let delay = start - subscribers[id]!.lastReportTime
@@ -285,7 +298,7 @@ extension SearchScheduler {
             shouldStop: { clock() >= deadline || isCancelled(id) },
             shouldYield: { clock() >= start + Self.timeSlice })
         subscribers[id]?.workTime += clock() - start
-        subscribers[id]?.search = search
+        forkedStates[id] = search
         return deliver(report, to: id)
     }
 
@@ -297,17 +310,14 @@ extension SearchScheduler {
         spendCredit(id)
         guard report.state.isFinal else { return report }
         report.work.nanoseconds = UInt64(subscriber.workTime / .nanoseconds(1))
-        _ = remove(id)
+        remove(id)
         return report
     }
 
     /// Ends a search that may still share a scan, and returns its final report.
     private mutating func finish(_ id: UInt64, _ state: SearchState) -> SearchResultBatch {
         var report = SearchResultBatch(id: id, state: state)
-        if let subscriber = subscribers[id] {
-            report.work =
-                (subscriber.search ?? scans[subscriber.scan]?.search)?.work ?? SearchStats()
-        }
+        report.work = work(of: id)
         return deliver(report, to: id)
     }
 }
