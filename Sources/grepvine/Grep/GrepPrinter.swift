@@ -1,3 +1,4 @@
+import Glibc
 import GrepvineDistCore
 
 /// Prints grep hits byte for byte in the format of ripgrep 13, with the key in place of the path.
@@ -141,7 +142,9 @@ extension DocumentHit {
     /// The hit without its lines that contain a NUL byte. If one of them matches, the hit has the
     /// offset of that byte instead.
     fileprivate var withoutBinaryLines: DocumentHit {
-        guard lines.contains(where: { $0.text.contains(0) }) else { return self }
+        guard lines.contains(where: { memchr($0.text, 0, $0.text.count) != nil }) else {
+            return self
+        }
         var hit = self
         hit.lines.removeAll { $0.text.contains(0) }
         for line in lines where line.isMatch && hit.binaryOffset == nil {
