@@ -44,7 +44,7 @@ package struct Node: ~Copyable {
     /// Builds the trigram indexes for grep.
     var indexer = SegmentIndexer()
     /// Stores and replays writes that other owners missed (rules H1, H2).
-    var handoff = HintedHandoff()
+    var handoff: HintedHandoff
     /// Compares partitions with their other owners and exchanges the differences (rules A1–A3).
     var antiEntropy: AntiEntropy
     /// Copies partitions from their other owners after this node has lost data (rule R5).
@@ -136,6 +136,7 @@ package struct Node: ~Copyable {
         started = now.instant
         writes = WritePath(firstID: firstID)
         reads = ReadPath(firstID: firstID, now: now.instant)
+        handoff = HintedHandoff(seed: firstID)
         antiEntropy = AntiEntropy(
             random: SeededGenerator(seed: firstID ^ 0x5eed), settings: configuration.repair,
             now: now.instant)
@@ -257,6 +258,8 @@ package struct Node: ~Copyable {
             antiEntropy.markDirty(partition, at: owner, &context)
         case .writeMissed(let write, let owners):
             handoff.storeHint(of: write, for: owners, &context)
+        case .writesMissed(let records, let owner):
+            records.withUnsafeBytes { handoff.storeHints($0, for: owner, &context) }
         case .peerUnresponsive(let owner):
             stepGossip { $0.reportUnreachable(owner, now: $1, into: &$2) }
         case .peerDeleted(let peer): stopWaiting(for: peer)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
@@ -17,9 +18,7 @@ struct HintedHandoffTests {
         let record = Record(
             key: key, version: version, kind: .value, expiry: nil, contentType: .bytes,
             value: [UInt8](repeating: 7, count: value))
-        return Hint(
-            key: key, version: version, partition: Partition(of: key), record: record.encoded(),
-            missedAt: missedAt)
+        return Hint(record: record.encoded(), missedAt: missedAt)
     }
 
     private static func settings(memory: Int = 1 << 20, perNode: Int = 1 << 20) -> HintSettings {
@@ -45,7 +44,7 @@ struct HintedHandoffTests {
     @Test("hints keep only the newest version of a key, in any arrival order (H1)")
     func coalescing() {
         for order in [[1, 2, 3], [3, 2, 1], [2, 3, 1], [3, 1, 2]] as [[UInt64]] {
-            var state = HintedHandoff()
+            var state = HintedHandoff(seed: 1)
             for clock in order {
                 let dropped = state.add(
                     Self.hint("k", clock: clock, value: Int(clock) * 10), for: Self.owner,
@@ -61,7 +60,7 @@ struct HintedHandoffTests {
 
     @Test("exceeding the per-owner limit drops only that owner's largest partition (H1)")
     func perOwnerLimit() throws {
-        var state = HintedHandoff()
+        var state = HintedHandoff(seed: 1)
         let settings = Self.settings(perNode: 4000)
         #expect(state.add(Self.hint("small"), for: Self.owner, settings).isEmpty)
         #expect(state.add(Self.hint("other", value: 3000), for: Self.other, settings).isEmpty)
@@ -74,7 +73,9 @@ struct HintedHandoffTests {
         #expect(counts.dropped == 1 && counts.queued == 3)
         // Further hints for that partition are dropped until the owner reconnects.
         let next = Self.hint("large", clock: 9)
-        #expect(state.add(next, for: Self.owner, settings).map(\.partition) == [large.partition])
+        #expect(state.add(next, for: Self.owner, settings).isEmpty)
+        #expect(state.update(Self.owner) { $0.takeDropped() } == [large.partition])
+        #expect(state.update(Self.owner) { $0.takeDropped() } == [])
         state.update(Self.owner) { $0.resetAfterConnect() }
         #expect(state.add(next, for: Self.owner, settings).isEmpty)
         let keys = Set(Self.drain(&state, Self.owner).map(\.key))
@@ -84,7 +85,7 @@ struct HintedHandoffTests {
 
     @Test("exceeding the total limit drops the largest partition of any owner (H1)")
     func totalLimit() {
-        var state = HintedHandoff()
+        var state = HintedHandoff(seed: 1)
         let settings = Self.settings(memory: 4000)
         #expect(state.add(Self.hint("a", value: 2500), for: Self.other, settings).isEmpty)
         let dropped = state.add(Self.hint("b", value: 1500), for: Self.owner, settings)
@@ -98,7 +99,7 @@ struct HintedHandoffTests {
 
     @Test("an expired hint drops its partition, which is reported (H1)")
     func age() throws {
-        var state = HintedHandoff()
+        var state = HintedHandoff(seed: 1)
         let old = Self.hint("old")
         #expect(state.add(old, for: Self.owner, Self.settings()).isEmpty)
         // A newer version of the key does not reset the hint's age.
@@ -117,7 +118,7 @@ struct HintedHandoffTests {
 
     @Test("replay limits the hints in flight and resumes after each ack (H2)")
     func pace() {
-        var state = HintedHandoff()
+        var state = HintedHandoff(seed: 1)
         for index in 0..<300 {
             _ = state.add(Self.hint("k\(index)"), for: Self.owner, Self.settings())
         }
@@ -150,7 +151,7 @@ struct HintedHandoffTests {
 
     @Test("hints are replayed partition by partition, in order of first miss (H2)")
     func order() {
-        var state = HintedHandoff()
+        var state = HintedHandoff(seed: 1)
         for index in 0..<64 {
             _ = state.add(
                 Self.hint("key \(index % 40)", clock: UInt64(index + 1)),
@@ -164,6 +165,30 @@ struct HintedHandoffTests {
                 let number = Int(hint.version.clock.rawValue) - 1
                 return hint.key == Key("key \(number % 40)") && (number >= 24)
             })
+    }
+
+    @Test("a queue agrees with a dictionary while it is filled and drained (H1)", arguments: 0..<4)
+    func model(seed: UInt64) {
+        var random = SeededGenerator(seed: seed)
+        var queue = HintQueue(seed: seed)
+        var expected: [Key: Hint] = [:]
+        for step in 0..<6000 {
+            if random.next() % 10 < (step / 1000 % 2 == 0 ? 2 : 8) {
+                let hint = queue.popFirst()
+                #expect((hint == nil) == expected.isEmpty)
+                #expect(
+                    hint?.record == hint.flatMap { expected.removeValue(forKey: $0.key) }?.record)
+            } else {
+                let hint = Self.hint(
+                    "k\(random.next() % 200)", clock: UInt64(step) + random.next() % 500,
+                    value: Int(random.next() % 3) * 40)
+                hint.withRecord { queue.add($0, missedAt: .start) }
+                if expected[hint.key].map({ $0.version < hint.version }) ?? true {
+                    expected[hint.key] = hint
+                }
+            }
+            #expect(queue.count == expected.count && queue.bytes < 64 << 10)
+        }
     }
 
     @Test("a coordinator stores no hint for its own replica (H1)")
@@ -180,5 +205,18 @@ struct HintedHandoffTests {
         test.change { $0.handoff.storeHint(of: write, for: [$0.id, owner], &$0.context) }
         #expect(test.node.handoff.owners == [owner])
         #expect(test.node.pendingWork.hints == 1)
+    }
+}
+
+extension Hint {
+    fileprivate var key: Key { withRecord { Key(Array($0.key)) } }
+    fileprivate var version: Version { withRecord { $0.version } }
+}
+
+extension HintedHandoff {
+    fileprivate mutating func add(
+        _ hint: Hint, for owner: NodeID, _ settings: HintSettings
+    ) -> [(owner: NodeID, partition: Partition)] {
+        hint.record.withUnsafeBytes { add($0, for: owner, missedAt: hint.missedAt, settings) }
     }
 }

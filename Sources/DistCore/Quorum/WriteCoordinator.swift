@@ -52,13 +52,15 @@ package struct WriteCoordinator: Sendable {
     }
 
     /// Takes over a write that is already in flight, which `holders` have accepted and no replica
-    /// has rejected.
+    /// has rejected. It was not sent to the `unreachable` owners.
     package init(
         owners: [NodeID], level: Consistency, version: Version, holders: [NodeID],
-        deferredLocal: NodeID?,
-        isFinished: Bool
+        unreachable: [NodeID] = [], deferredLocal: NodeID?, isFinished: Bool
     ) {
         self.init(owners: owners, level: level, version: version, deferredLocal: deferredLocal)
+        for index in owners.indices where unreachable.contains(owners[index]) {
+            replies[index] = .unreachable
+        }
         for index in owners.indices where holders.contains(owners[index]) {
             replies[index] = .accepted
             mayHaveBeenApplied = true

@@ -8,6 +8,8 @@ enum ComponentEvent {
     case partitionDirty(Partition, at: NodeID)
     /// The given owners missed a write that other owners accepted, and need hints.
     indirect case writeMissed(PendingWrite, by: [NodeID])
+    /// The owner missed fast-path writes that reached their quorum. The records are concatenated.
+    indirect case writesMissed([UInt8], by: NodeID)
     /// Several consecutive requests to the peer have timed out.
     case peerUnresponsive(NodeID)
     /// A connected peer has left the cluster, and no reply from it will arrive.

@@ -16,6 +16,10 @@ struct PendingFastWrite {
     let usesFastReply: Bool
     /// The replicas that have stored the record, one bit per position in the owner list.
     private var holders: UInt16 = 0
+    /// The lagging replicas to which the write was not sent, as a bit set like `holders`.
+    var skipped: UInt16 = 0
+    /// The relative expiry, if one was requested. It counts from the version's timestamp.
+    var ttl: Duration?
     /// Whether the reply has been sent to the client.
     private(set) var hasReplied = false
 
@@ -41,8 +45,16 @@ struct PendingFastWrite {
 
     func isHeld(by ownerIndex: Int) -> Bool { holders >> UInt16(ownerIndex) & 1 == 1 }
 
-    /// Whether every replica has the record and the client has its reply.
-    var isFinished: Bool { hasReplied && holders.nonzeroBitCount == owners }
+    func wasSkipped(_ ownerIndex: Int) -> Bool { skipped >> UInt16(ownerIndex) & 1 == 1 }
+
+    func awaitsAck(from ownerIndex: Int) -> Bool {
+        !isHeld(by: ownerIndex) && !wasSkipped(ownerIndex)
+    }
+
+    var hasSkippedOwners: Bool { skipped != 0 }
+
+    /// Whether the client has its reply, and every replica that was sent the record has stored it.
+    var isFinished: Bool { hasReplied && (holders | skipped).nonzeroBitCount == owners }
 
     /// Records a replica's acknowledgement. Returns true if it completes the quorum, counting the
     /// local write that is still to come if this node is an owner.

@@ -43,12 +43,13 @@ extension WritePath {
         _ replica: borrowing LocalReplica
     ) -> Bool {
         var expiry: WallTime?
+        var ttl: Duration?
         switch expiration {
         case .never: break
         case .at(let time): expiry = time
-        // A relative TTL depends on the write's version, and KEEPTTL on the stored record, so both
-        // take the general path.
-        case .after, .keep: return false
+        case .after(let time): ttl = time
+        // KEEPTTL depends on the stored record.
+        case .keep: return false
         }
         return key.bytes.withUnsafeBytes { key in
             value.withUnsafeBytes { value in
@@ -57,15 +58,15 @@ extension WritePath {
                     key: key, version: .zero, kind: .value, expiry: expiry,
                     contentType: contentType, partition: partition, value: value)
                 let hash = replica.store.hash(of: key, partition: partition)
-                return begin(source, hash, id, until: end, usesFastReply: false, &context)
+                return begin(source, hash, id, ttl: ttl, until: end, usesFastReply: false, &context)
             }
         }
     }
 
     /// - Parameter source: The record to write. Its version is assigned here.
     private mutating func begin(
-        _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, until end: Instant,
-        usesFastReply: Bool, _ context: inout NodeContext
+        _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
+        until end: Instant, usesFastReply: Bool, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
@@ -76,30 +77,59 @@ extension WritePath {
         else { return false }
         let isLocalOwner = context.isOwner(of: hash.partition)
         let others = isLocalOwner ? owners - 1 : owners
-        guard others > 0 else { return false }
-        for rotation in 0..<others {
-            let peer = context.routes.owner(rotation, of: hash.partition).peer
-            guard peer >= 0, context.peers.acceptsBatches(at: peer) else { return false }
-        }
+        guard others > 0, let skipped = skippedOwners(of: hash.partition, others: others, context)
+        else { return false }
         var source = source
         source.version = context.clock.next(at: context.now.wall)
+        if ttl != nil {
+            source = RecordWriter.Source(
+                key: source.key, version: source.version, kind: source.kind,
+                expiry: expiry(ttl, of: source.version, hasFreshVersion: true, context),
+                contentType: source.contentType, partition: source.partition, value: source.value)
+        }
         let id = fastPath.nextID
-        let write = PendingFastWrite(
+        var write = PendingFastWrite(
             request, source.version, hash, startedAt: context.now.instant, deadline: end,
             owners: owners,
             localIndex: isLocalOwner
                 ? context.routes.owner(others, of: hash.partition).preference : nil,
             usesFastReply: usesFastReply)
+        (write.skipped, write.ttl) = (skipped, ttl)
         let start = fastPath.append(write, bytes: source.size)
         // Omit the checksum: records need one only in the write-ahead log.
         RecordWriter.write(source, at: start, withChecksum: false)
         let record = UnsafeRawBufferPointer(start: start, count: source.size)
         for rotation in 0..<others {
-            let peer = context.routes.owner(rotation, of: hash.partition).peer
-            context.peers.all[peer].outbox.add(
+            let owner = context.routes.owner(rotation, of: hash.partition)
+            guard !write.wasSkipped(owner.preference) else { continue }
+            context.peers.all[owner.peer].outbox.add(
                 context.header(of: .writeBatch), .writeBatch, id, record)
         }
         return true
+    }
+
+    /// Returns the lagging owners that cannot be sent a batch, as a bit set of positions in the
+    /// owner list. Returns nil if the write must take the general path.
+    ///
+    /// - Parameter others: The number of the partition's owners, without this node.
+    @inline(__always)
+    private func skippedOwners(
+        of partition: Partition, others: Int, _ context: borrowing NodeContext
+    ) -> UInt16? {
+        var skipped: UInt16 = 0
+        for rotation in 0..<others {
+            let owner = context.routes.owner(rotation, of: partition)
+            guard owner.peer >= 0 else { return nil }
+            if context.peers.acceptsBatches(at: owner.peer) { continue }
+            guard context.peers.isLagging(at: owner.peer) else { return nil }
+            skipped |= 1 << UInt16(owner.preference)
+        }
+        guard skipped != 0 else { return 0 }
+        // A coordinator that is not an owner must first read the stored version (rule W2).
+        let owners = context.routes.ownerCount(of: partition)
+        return others < owners
+            && owners - skipped.nonzeroBitCount >= Consistency.quorum.required(of: owners)
+            ? skipped : nil
     }
 
     /// Handles a replica's batch of write acknowledgements. Returns false if the body is malformed.
@@ -134,6 +164,8 @@ extension WritePath {
             let id = complete.item(index, in: replica.store).id
             finish(id, &context, &replica)
         }
+        retireBacklog(context)
+        missed.handOff(&context)
         return true
     }
 
@@ -149,7 +181,7 @@ extension WritePath {
             return false
         }
         let hasQuorum = fastPath[index].recordAck(from: ownerIndex)
-        if fastPath[index].isFinished { fastPath.finish(at: index) }
+        retireIfFinished(index, context)
         return hasQuorum
     }
 
@@ -178,7 +210,7 @@ extension WritePath {
             context.reply(.written(receipt), to: write.request)
         }
         fastPath[index].markReplied()
-        if fastPath[index].isFinished { fastPath.finish(at: index) }
+        retireIfFinished(index, context)
     }
 
     /// Moves a fast-path write to the general path, keeping its ID and the acknowledgements
@@ -194,11 +226,13 @@ extension WritePath {
         let defersLocalWrite = write.isLocalOwner && isLocalWriteDeferred && !write.hasReplied
         let coordinator = WriteCoordinator(
             owners: owners, level: .quorum, version: write.version, holders: holders,
+            unreachable: owners.indices.filter(write.wasSkipped).map { owners[$0] },
             deferredLocal: defersLocalWrite ? context.id : nil, isFinished: write.hasReplied)
         let record = RecordView(start: fastPath.start(of: index))
         var pending = PendingWrite(
             coordinator: coordinator, record: Array(record.encoded),
-            partition: write.hash.partition, purpose: .client(write.request, existed: true),
+            partition: write.hash.partition, ttl: write.ttl,
+            purpose: .client(write.request, existed: true),
             deadline: write.deadline, startedAt: write.startedAt)
         pending.hasReplied = write.hasReplied
         let id = fastPath.id(at: index)
@@ -208,12 +242,13 @@ extension WritePath {
     }
 
     /// Moves writes that have waited for the retry interval to the general path, which resends each
-    /// of them individually.
+    /// of them individually. Those that only lagging replicas lack become hints instead.
     mutating func handleFastPathTimeouts(_ context: inout NodeContext) {
         let cutoff = context.now.instant - context.timeouts.retry
         while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
-            fallBack(oldest, &context)
+            if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, &context) }
         }
+        missed.handOff(&context)
     }
 
     /// Moves all fast-path writes to the general path, after a connection failure.

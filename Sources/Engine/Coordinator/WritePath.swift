@@ -6,10 +6,12 @@ import GrepvineTransport
 /// the consistency level is met.
 struct WritePath: ~Copyable {
     /// The fast-path writes in flight, with their records. A client's QUORUM write stays here as
-    /// long as all replicas are reachable and accept it (design decision 0040).
+    /// long as a quorum is reachable and no replica rejects it (design decisions 0040 and 0093).
     var fastPath: FastPathRequestQueue<PendingFastWrite>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = ReplicaPrefetchBatch()
+    /// Empty between events.
+    var missed = MissedRecords()
     /// The general-path writes in flight.
     var generalPath = PendingWrites()
 
@@ -95,7 +97,7 @@ struct WritePath: ~Copyable {
     /// retry under the same version writes an identical record (rule V2). It counts from now if the
     /// timestamp does not reflect the current time: a rewritten record keeps its old timestamp, and
     /// another node's clock may be ahead.
-    private func expiry(
+    func expiry(
         _ ttl: Duration?, of version: Version, hasFreshVersion: Bool,
         _ context: borrowing NodeContext
     ) -> WallTime? {

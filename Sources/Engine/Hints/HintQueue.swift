@@ -1,61 +1,143 @@
 import GrepvineDistCore
+import GrepvineStorage
 
-/// A write that an owner missed, stored by the coordinator for later replay.
+/// A write that an owner missed, taken from its queue for replay.
 struct Hint {
-    let key: Key
-    let version: Version
-    let partition: Partition
     /// The record in its storage encoding.
     let record: [UInt8]
-    /// When the owner first missed a write of this key.
-    var missedAt: Instant
+    /// The `oldest` time of the queue that held the hint.
+    let missedAt: Instant
 
-    /// Estimated memory use in bytes, including bookkeeping overhead.
-    var size: Int { record.count + key.bytes.count + 160 }
+    var partition: Partition { withRecord { $0.partition } }
+
+    func withRecord<Result>(_ body: (RecordView) -> Result) -> Result {
+        record.withUnsafeBytes { body(RecordView(start: $0.baseAddress!)) }
+    }
 }
 
-/// FIFO queue of the hints for one owner and one partition. It keeps only the newest version of
-/// each key, at the position of the key's first missed write.
+/// FIFO queue of the hints for one owner and one partition, with only the newest version of each
+/// key. The records are stored contiguously, so that adding a hint rarely allocates.
 struct HintQueue {
-    private var hints: [Key: Hint] = [:]
-    /// The keys of `hints` in queue order. Entries before `start` have been dequeued.
-    private var order: [Key] = []
+    /// An entry of the hash table from keys to their latest records in `log`.
+    private struct Slot {
+        var hash: UInt64 = 0
+        /// The offset of the record; negative if the slot is empty.
+        var offset = -1
+    }
+
+    private let seed: UInt64
+    /// The records in `start..<end` are queued, except those to which no slot points any more.
+    private var log: [UInt8] = []
     private var start = 0
-    private(set) var bytes = 0
+    private var end = 0
+    /// Open addressing with linear probing. A dequeued key keeps its slot until the next `rebuild`.
+    private var slots: [Slot] = []
+    private var usedSlots = 0
+    /// The total size of the queued records.
+    private var liveBytes = 0
+    private(set) var count = 0
+    /// The earliest time at which the owner missed a write, since the queue was last empty.
+    private(set) var oldest: Instant?
 
-    var count: Int { hints.count }
+    init(seed: UInt64) { self.seed = seed }
 
-    /// The `missedAt` time of the hint at the head of the queue.
-    var oldest: Instant? { start < order.count ? hints[order[start]]?.missedAt : nil }
+    /// The memory that the queue has allocated, in bytes.
+    var bytes: Int { log.count + slots.count * MemoryLayout<Slot>.stride }
 
-    /// Adds a hint. If the key is already queued, the newer version is kept.
-    mutating func add(_ hint: Hint) {
-        guard let existing = hints[hint.key] else {
-            order.append(hint.key)
-            hints[hint.key] = hint
-            bytes += hint.size
-            return
+    /// Adds a hint. If the key is already queued, the newer version is kept. A record of another
+    /// size moves the key to the end of the queue.
+    mutating func add(_ record: RecordView, missedAt: Instant) {
+        oldest = min(oldest ?? missedAt, missedAt)
+        let (hash, size) = (FastHash.hash(record.key.bytes, seed: seed), record.size)
+        if let offset = queuedOffset(of: record.key, hash) {
+            let queued = withRecord(at: offset) { (version: $0.version, size: $0.size) }
+            guard queued.version < record.version else { return }
+            guard queued.size != size else { return copy(record, to: offset) }
         }
-        guard existing.version < hint.version else { return }
-        var hint = hint
-        hint.missedAt = min(hint.missedAt, existing.missedAt)
-        hints[hint.key] = hint
-        bytes += hint.size - existing.size
+        if end + size > log.count || usedSlots * 4 >= slots.count * 3 { rebuild(reserving: size) }
+        append(record, hash)
     }
 
     mutating func popFirst() -> Hint? {
-        guard start < order.count, let hint = hints.removeValue(forKey: order[start]) else {
-            return nil
+        guard let oldest else { return nil }
+        while true {
+            let offset = start
+            let (size, isQueued) = withRecord(at: offset) { ($0.size, isLatest($0, at: offset)) }
+            start += size
+            guard isQueued else { continue }
+            let hint = Hint(record: Array(log[offset..<start]), missedAt: oldest)
+            (count, liveBytes) = (count - 1, liveBytes - size)
+            if count == 0 { self = HintQueue(seed: seed) }
+            return hint
         }
-        start += 1
-        bytes -= hint.size
-        if hints.isEmpty {
-            // Release the capacity that the queue grew to at its peak.
-            self = HintQueue()
-        } else if start > 64, start * 2 > order.count {
-            order.removeFirst(start)
-            start = 0
+    }
+
+    /// Appends a record for which there is room, and supersedes the queued record of its key.
+    private mutating func append(_ record: RecordView, _ hash: UInt64) {
+        let slot = slot(of: record.key, hash)
+        let previous = slots[slot].offset
+        if previous < 0 { usedSlots += 1 }
+        if previous < start {
+            count += 1
+        } else {
+            liveBytes -= withRecord(at: previous) { $0.size }
         }
-        return hint
+        slots[slot] = Slot(hash: hash, offset: end)
+        copy(record, to: end)
+        end += record.size
+        liveBytes += record.size
+    }
+
+    /// Moves the queued records to new storage, with room for half as many again and `size` bytes.
+    private mutating func rebuild(reserving size: Int) {
+        var next = HintQueue(seed: seed)
+        next.oldest = oldest
+        next.log = Array(repeating: 0, count: liveBytes + liveBytes / 2 + size)
+        let slotCount = 1 << (Int.bitWidth - (2 * count + 3).leadingZeroBitCount)
+        next.slots = Array(repeating: Slot(), count: slotCount)
+        var offset = start
+        while offset < end {
+            let current = offset
+            offset += withRecord(at: current) { record in
+                if isLatest(record, at: current) {
+                    next.append(record, FastHash.hash(record.key.bytes, seed: seed))
+                }
+                return record.size
+            }
+        }
+        self = next
+    }
+
+    private func isLatest(_ record: RecordView, at offset: Int) -> Bool {
+        queuedOffset(of: record.key, FastHash.hash(record.key.bytes, seed: seed)) == offset
+    }
+
+    private func queuedOffset(of key: UnsafeRawBufferPointer, _ hash: UInt64) -> Int? {
+        guard count > 0 else { return nil }
+        let offset = slots[slot(of: key, hash)].offset
+        return offset >= start ? offset : nil
+    }
+
+    /// Returns the slot of a key, or the empty slot in which the key belongs.
+    private func slot(of key: UnsafeRawBufferPointer, _ hash: UInt64) -> Int {
+        let mask = slots.count - 1
+        var index = Int(truncatingIfNeeded: hash) & mask
+        while slots[index].offset >= 0 {
+            if slots[index].hash == hash, withRecord(at: slots[index].offset, { $0.hasKey(key) }) {
+                break
+            }
+            index = (index + 1) & mask
+        }
+        return index
+    }
+
+    private func withRecord<Result>(at offset: Int, _ body: (RecordView) -> Result) -> Result {
+        log.withUnsafeBytes { body(RecordView(start: $0.baseAddress.unsafelyUnwrapped + offset)) }
+    }
+
+    private mutating func copy(_ record: RecordView, to offset: Int) {
+        log.withUnsafeMutableBytes {
+            UnsafeMutableRawBufferPointer(rebasing: $0[offset...]).copyMemory(from: record.encoded)
+        }
     }
 }

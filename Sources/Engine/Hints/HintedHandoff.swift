@@ -7,6 +7,10 @@ import GrepvineTransport
 /// for anti-entropy instead, so no missed write is silently dropped.
 struct HintedHandoff {
     private(set) var targets: [NodeID: PeerHints] = [:]
+    private let seed: UInt64
+
+    /// - Parameter seed: The seed for hashing keys.
+    init(seed: UInt64) { self.seed = seed }
 
     var bytes: Int { targets.values.reduce(0) { $0 + $1.bytes } }
 
@@ -24,21 +28,27 @@ struct HintedHandoff {
     mutating func update<Result>(
         _ owner: NodeID, _ change: (inout PeerHints) -> Result
     ) -> Result {
-        change(&targets[owner, default: PeerHints()])
+        change(&targets[owner, default: PeerHints(seed: seed)])
     }
 
-    /// Stores a hint and enforces the memory limits. Returns the owners and partitions whose hints
-    /// were dropped and that need anti-entropy instead.
+    /// Stores a hint for each of the concatenated records, and enforces the memory limits. Returns
+    /// the owners and partitions whose queues were dropped and that need anti-entropy instead.
     mutating func add(
-        _ hint: Hint, for owner: NodeID, _ settings: HintSettings
+        _ records: UnsafeRawBufferPointer, for owner: NodeID, missedAt: Instant,
+        _ settings: HintSettings
     ) -> [(owner: NodeID, partition: Partition)] {
-        guard update(owner, { $0.add(hint) }) else { return [(owner, hint.partition)] }
         var dropped: [(owner: NodeID, partition: Partition)] = []
-        while targets[owner]?.bytes ?? 0 > settings.memoryPerNode,
-            let largest = targets[owner]?.largest
-        {
-            update(owner) { $0.drop(largest.partition) }
-            dropped.append((owner, largest.partition))
+        update(owner) { target in
+            var offset = 0
+            while offset < records.count {
+                let record = RecordView(start: records.baseAddress.unsafelyUnwrapped + offset)
+                offset += record.size
+                target.add(record, missedAt: missedAt)
+                while target.bytes > settings.memoryPerNode, let largest = target.largest {
+                    target.drop(largest.partition)
+                    dropped.append((owner, largest.partition))
+                }
+            }
         }
         while bytes > settings.memory, let largest = largest {
             update(largest.owner) { $0.drop(largest.partition) }
@@ -66,15 +76,12 @@ extension HintedHandoff {
     mutating func storeHint(
         of write: PendingWrite, for owners: [NodeID], _ context: inout NodeContext
     ) {
-        let hint = Hint(
-            key: write.key, version: write.coordinator.version, partition: write.partition,
-            record: write.record, missedAt: context.now.instant)
         for owner in owners where context.topology?.isOwner(owner, of: write.partition) == true {
             // The local replica had no capacity for the write; anti-entropy will fetch it.
             if owner == context.id {
                 context.markDirty(write.partition)
             } else {
-                storeHint(hint, for: owner, &context)
+                write.record.withUnsafeBytes { storeHints($0, for: owner, &context) }
             }
         }
     }
@@ -96,16 +103,17 @@ extension HintedHandoff {
             guard let record = replica.store.find(bytes, hash), record.version == missed.version,
                 record.isFullRecordValid
             else { return }
-            let hint = Hint(
-                key: missed.key, version: missed.version, partition: partition,
-                record: Array(record.encoded), missedAt: context.now.instant)
-            storeHint(hint, for: missed.owner, &context)
+            storeHints(record.encoded, for: missed.owner, &context)
         }
         return true
     }
 
-    private mutating func storeHint(_ hint: Hint, for owner: NodeID, _ context: inout NodeContext) {
-        for dropped in add(hint, for: owner, context.configuration.hints) {
+    /// Stores a hint for each of the concatenated records, all of whose partitions `owner` owns.
+    mutating func storeHints(
+        _ records: UnsafeRawBufferPointer, for owner: NodeID, _ context: inout NodeContext
+    ) {
+        let (now, settings) = (context.now.instant, context.configuration.hints)
+        for dropped in add(records, for: owner, missedAt: now, settings) {
             context.markDirty(dropped.partition, at: dropped.owner)
         }
     }
@@ -117,8 +125,17 @@ extension HintedHandoff {
             target.resetAfterConnect()
             target.isNotified = target.missed.isEmpty
         }
+        reportDropped(owner, &context)
         notifyBehind(owner, &context)
         replay(to: owner, &context)
+    }
+
+    /// Marks the partitions for anti-entropy again whose hints are still being dropped, because a
+    /// comparison may have cleared the mark.
+    private mutating func reportDropped(_ owner: NodeID, _ context: inout NodeContext) {
+        for partition in update(owner, { $0.takeDropped() }) {
+            context.markDirty(partition, at: owner)
+        }
     }
 
     /// Notifies the owner of the partitions in which it missed writes, so that it does not serve
@@ -198,7 +215,10 @@ extension HintedHandoff {
     /// Periodic work: sends pending notifications, requeues timed-out hints, expires old hints and
     /// resumes replay after a backoff.
     mutating func tick(_ context: inout NodeContext) {
-        for owner in owners { notifyBehind(owner, &context) }
+        for owner in owners {
+            reportDropped(owner, &context)
+            notifyBehind(owner, &context)
+        }
         for owner in ownersWithHints {
             let oldest = context.now.instant - context.configuration.hints.maxAge
             let expired = update(owner) { target in

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 
 /// The hints stored for one owner, and the progress of their replay (rules H1, H2).
 struct PeerHints {
@@ -17,7 +18,8 @@ struct PeerHints {
         var dropped: UInt64 = 0
     }
 
-    private var queues = [HintQueue](repeating: HintQueue(), count: Partition.count)
+    private let seed: UInt64
+    private var queues: [HintQueue]
     /// Hints awaiting a reply, by the request ID of their write frame.
     private(set) var inFlight: [UInt64: InFlightHint] = [:]
     private var inFlightBytes = 0
@@ -28,6 +30,8 @@ struct PeerHints {
     /// Partitions whose hints were dropped at the memory limit. Further hints for them are dropped
     /// too, because anti-entropy compares the entire partition when the owner returns.
     private var overflowed = PartitionSet()
+    /// The overflowed partitions for which hints were dropped since the last `takeDropped`.
+    private var dropped = PartitionSet()
     /// The partitions in which the owner missed writes, and whether it has been notified of all of
     /// them.
     private(set) var missed = PartitionSet()
@@ -37,29 +41,42 @@ struct PeerHints {
     private var backoffInterval = HintSettings.minBackoff
     var counts = Counts()
 
+    /// - Parameter seed: The seed for hashing keys.
+    init(seed: UInt64) {
+        self.seed = seed
+        queues = Array(repeating: HintQueue(seed: seed), count: Partition.count)
+    }
+
     var count: Int { queuedCount + inFlight.count }
     var bytes: Int { queuedBytes + inFlightBytes }
 
-    /// Queues a hint. Returns false and drops it if earlier hints for its partition were dropped at
-    /// the memory limit.
-    mutating func add(_ hint: Hint) -> Bool {
-        if !missed.contains(hint.partition) {
-            missed.insert(hint.partition)
+    /// Queues a hint, or drops it if earlier hints for its partition were dropped at the memory
+    /// limit.
+    mutating func add(_ record: RecordView, missedAt: Instant) {
+        let partition = record.partition
+        if !missed.contains(partition) {
+            missed.insert(partition)
             isNotified = false
         }
-        guard !overflowed.contains(hint.partition) else {
+        guard !overflowed.contains(partition) else {
             counts.dropped += 1
-            return false
+            return dropped.insert(partition)
         }
         counts.queued += 1
-        enqueue(hint)
-        return true
+        enqueue(record, missedAt: missedAt)
     }
 
-    private mutating func enqueue(_ hint: Hint) {
-        let index = Int(hint.partition.number)
+    /// Returns the partitions for which `add` has dropped hints since the last call.
+    mutating func takeDropped() -> [Partition] {
+        guard !dropped.isEmpty else { return [] }
+        defer { dropped = PartitionSet() }
+        return dropped.elements
+    }
+
+    private mutating func enqueue(_ record: RecordView, missedAt: Instant) {
+        let index = Int(record.partition.number)
         let (count, bytes) = (queues[index].count, queues[index].bytes)
-        queues[index].add(hint)
+        queues[index].add(record, missedAt: missedAt)
         queuedCount += queues[index].count - count
         queuedBytes += queues[index].bytes - bytes
     }
@@ -99,7 +116,7 @@ struct PeerHints {
 
     private mutating func removeHints(_ partition: Partition) -> Int {
         let queue = queues[Int(partition.number)]
-        queues[Int(partition.number)] = HintQueue()
+        queues[Int(partition.number)] = HintQueue(seed: seed)
         queuedCount -= queue.count
         queuedBytes -= queue.bytes
         return queue.count
@@ -127,9 +144,10 @@ struct PeerHints {
         else { return nil }
         for step in queues.indices {
             let index = (replayIndex + step) % queues.count
+            let bytes = queues[index].bytes
             guard let hint = queues[index].popFirst() else { continue }
             queuedCount -= 1
-            queuedBytes -= hint.size
+            queuedBytes -= bytes - queues[index].bytes
             // Drain this partition before moving on to the next.
             replayIndex = index
             return hint
@@ -139,14 +157,14 @@ struct PeerHints {
 
     mutating func markInFlight(_ hint: Hint, _ requestID: UInt64, deadline: Instant) {
         inFlight[requestID] = InFlightHint(hint: hint, deadline: deadline)
-        inFlightBytes += hint.size
+        inFlightBytes += hint.record.count
     }
 
     /// Completes a hint that the owner accepted or does not need, for example because it has a
     /// newer version or no longer owns the partition.
     mutating func markDelivered(_ requestID: UInt64) {
         guard let entry = inFlight.removeValue(forKey: requestID) else { return }
-        inFlightBytes -= entry.hint.size
+        inFlightBytes -= entry.hint.record.count
         counts.replayed += 1
         backoffInterval = HintSettings.minBackoff
         // The owner has replied to every hint, so it has also received the earlier message that
@@ -157,8 +175,8 @@ struct PeerHints {
     /// Requeues an in-flight hint that the owner did not accept.
     mutating func requeue(_ requestID: UInt64) {
         guard let entry = inFlight.removeValue(forKey: requestID) else { return }
-        inFlightBytes -= entry.hint.size
-        enqueue(entry.hint)
+        inFlightBytes -= entry.hint.record.count
+        entry.hint.withRecord { enqueue($0, missedAt: entry.hint.missedAt) }
     }
 
     /// Returns the request IDs of the in-flight hints that have timed out, in ascending order.

@@ -34,6 +34,12 @@ package struct PeerTable {
             && all[index].protocolVersion >= 2 && all[index].outbox.hasCapacity
     }
 
+    /// Whether the peer at `index` is unreachable, is suspected by gossip or has an open circuit
+    /// breaker, so that a write which has its quorum does not depend on the peer's reply.
+    func isLagging(at index: Int) -> Bool {
+        !all[index].isConnected || all[index].liveness != .alive || all[index].health.isBreakerOpen
+    }
+
     /// Returns false if a higher boot epoch is known for the peer.
     package func isCurrentBoot(_ bootEpoch: UInt64, of id: NodeID) -> Bool {
         position(of: id).map { all[$0].bootEpoch <= bootEpoch } ?? true
