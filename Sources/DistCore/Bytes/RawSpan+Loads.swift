@@ -1,6 +1,6 @@
 extension RawSpan {
     /// The byte at `offset`, bounds checked.
-    @inline(__always)
+    @inlinable @inline(__always)
     package subscript(offset: Int) -> UInt8 {
         precondition(
             offset >= 0 && offset < byteCount,
@@ -9,7 +9,7 @@ extension RawSpan {
     }
 
     /// Loads the eight bytes at `offset` in host byte order, with a bounds check.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func loadUInt64(_ offset: Int) -> UInt64 {
         precondition(
             offset >= 0 && offset <= byteCount - 8,
@@ -18,7 +18,7 @@ extension RawSpan {
     }
 
     /// Loads the sixteen bytes at `offset`, with a bounds check.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func loadSIMD16(_ offset: Int) -> SIMD16<UInt8> {
         precondition(
             offset >= 0 && offset <= byteCount - 16,
@@ -33,5 +33,20 @@ extension RawSpan {
             offset >= 0 && offset <= byteCount - 4,
             "4-byte load at \(offset) exceeds a span of \(byteCount) bytes")
         return unsafe unsafeLoadUnaligned(fromUncheckedByteOffset: offset, as: UInt32.self)
+    }
+
+    /// Returns the offset of the next line feed, or the end of the span if there is none.
+    package func lineFeedOffset(from start: Int) -> Int {
+        let (feeds, low): (UInt64, UInt64) = (0x0a0a_0a0a_0a0a_0a0a, 0x7f7f_7f7f_7f7f_7f7f)
+        var index = start
+        while index + 8 <= byteCount {
+            let word = UInt64(littleEndian: loadUInt64(index)) ^ feeds
+            // The top bit is set in each byte that is a line feed.
+            let found = ~(((word & low) + low) | word | low)
+            if found != 0 { return index + found.trailingZeroBitCount / 8 }
+            index += 8
+        }
+        while index < byteCount, self[index] != 0x0a { index += 1 }
+        return index
     }
 }

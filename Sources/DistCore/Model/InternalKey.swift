@@ -25,13 +25,19 @@ package enum InternalKey {
     }
 
     static func key(in partition: Partition, suffix: [UInt8]) -> Key {
-        Key(prefix + "{\(hashTags[Int(partition.number)])}".utf8 + suffix)
+        Key(prefixes[Int(partition.number)] + suffix)
     }
 
     /// Returns the key of a chunk, which is in the same partition as its collection.
     package static func chunk(_ name: [UInt8], of collection: Key) -> Key {
-        let suffix = [chunkMarker] + name + [separator] + collection.bytes
-        return key(in: Partition(of: collection), suffix: suffix)
+        var key: [UInt8] = []
+        key.reserveCapacity(maxChunkOverhead + name.count + collection.bytes.count)
+        key += prefixes[Int(Partition(of: collection).number)]
+        key.append(chunkMarker)
+        key += name
+        key.append(separator)
+        key += collection.bytes
+        return Key(key)
     }
 
     /// Returns the key of a system record. Its name selects the partition, and its suffix is `s`
@@ -55,8 +61,9 @@ package enum InternalKey {
         return (Key(Array(key[(nameEnd + 1)...])), Array(key[(tagEnd + 2)..<nameEnd]))
     }
 
-    /// For each partition, the smallest number n for which the hash tag `{n}` puts a key there.
-    private static let hashTags: [Int] = {
+    /// For each partition, `prefix` and the hash tag `{n}` with the smallest number that puts a key
+    /// there.
+    private static let prefixes: [[UInt8]] = {
         var hashTags = Array(repeating: -1, count: Partition.count)
         var (missing, number) = (Partition.count, 0)
         while missing > 0 {
@@ -67,7 +74,7 @@ package enum InternalKey {
             }
             number += 1
         }
-        return hashTags
+        return hashTags.map { prefix + "{\($0)}".utf8 }
     }()
 }
 

@@ -67,7 +67,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
 
     /// Whether this is a chunked hash, set or sorted set (`ChunkedTable`).
     package var isChunkedTable: Bool {
-        [.chunkedHash, .chunkedSet, .chunkedSortedSet].contains(self)
+        self == .chunkedHash || self == .chunkedSet || self == .chunkedSortedSet
     }
 
     /// The unchunked equivalent of this type, which is the type that clients see.

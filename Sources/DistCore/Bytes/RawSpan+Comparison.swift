@@ -1,0 +1,59 @@
+/// Comparison of bytes several words at a time. The standard library compares arrays element by
+/// element.
+extension RawSpan {
+    private static var blockSize: Int { 32 }
+
+    /// Returns the number of leading bytes that are equal in both spans.
+    func commonPrefixLength(with other: RawSpan) -> Int {
+        let (limit, size) = (min(byteCount, other.byteCount), Self.blockSize)
+        var length = 0
+        while length + size <= limit, hasEqualBlock(at: length, in: other, at: length) {
+            length += size
+        }
+        while length < limit, self[length] == other[length] { length += 1 }
+        return length
+    }
+
+    /// Returns the number of trailing bytes that are equal in both spans.
+    func commonSuffixLength(with other: RawSpan) -> Int {
+        let (limit, size) = (min(byteCount, other.byteCount), Self.blockSize)
+        var length = 0
+        while length + size <= limit,
+            hasEqualBlock(
+                at: byteCount - length - size, in: other, at: other.byteCount - length - size)
+        {
+            length += size
+        }
+        while length < limit, self[byteCount - length - 1] == other[other.byteCount - length - 1] {
+            length += 1
+        }
+        return length
+    }
+
+    @inline(__always)
+    private func hasEqualBlock(at offset: Int, in other: RawSpan, at otherOffset: Int) -> Bool {
+        let low = loadSIMD16(offset) ^ other.loadSIMD16(otherOffset)
+        let high = loadSIMD16(offset + 16) ^ other.loadSIMD16(otherOffset + 16)
+        let words = unsafe unsafeBitCast(low | high, to: SIMD2<UInt64>.self)
+        return words.x | words.y == 0
+    }
+}
+
+extension [UInt8] {
+    /// Returns whether both arrays are equal. For long arrays it is much faster than `==`.
+    package func hasSameBytes(as other: [UInt8]) -> Bool {
+        guard count == other.count else { return false }
+        let (one, two) = (span, other.span)
+        if one.isIdentical(to: two) { return true }
+        return unsafe one.bytes.commonPrefixLength(with: two.bytes) == count
+    }
+
+    /// Returns the number of leading bytes that are equal in both arrays, and the number of
+    /// trailing ones among the others.
+    package func commonEnds(with other: [UInt8]) -> (prefix: Int, suffix: Int) {
+        let (one, two) = unsafe (span.bytes, other.span.bytes)
+        let prefix = one.commonPrefixLength(with: two)
+        let suffix = one.extracting(prefix...).commonSuffixLength(with: two.extracting(prefix...))
+        return (prefix, suffix)
+    }
+}
