@@ -15,11 +15,26 @@ extension Int64 {
 extension Double {
     /// Parses a finite decimal number without surrounding spaces.
     package init?(decimal text: [UInt8]) {
+        if let integer = Double(digits: text[...]) {
+            self = integer
+            return
+        }
         guard (1...512).contains(text.count),
             text.allSatisfy(Self.isDecimalCharacter),
             let number = Double(String(decoding: text, as: UTF8.self)), number.isFinite
         else { return nil }
         self = number
+    }
+
+    /// Parses an integer of up to 15 digits, which a `Double` represents exactly.
+    init?(digits: ArraySlice<UInt8>) {
+        guard (1...15).contains(digits.count) else { return nil }
+        var number = 0
+        for digit in digits {
+            guard (48...57).contains(digit) else { return nil }
+            number = number * 10 + Int(digit - 48)
+        }
+        self = Double(number)
     }
 
     private static func isDecimalCharacter(_ byte: UInt8) -> Bool {

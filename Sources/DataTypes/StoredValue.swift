@@ -13,11 +13,22 @@ package struct StoredValue: Sendable {
     private(set) var parsed: ParsedForm?
     /// Upper bound on the encoded size of a list that is being pushed to, in bytes. Nil if unknown.
     private var maxEncodedSize: Int?
-    /// The contents of the chunks loaded so far, by name. A chunk that no longer exists is empty.
-    package var loadedChunks: [[UInt8]: [UInt8]] = [:]
+    var availableChunks = AvailableChunks()
     /// The chunks that the last command needs. The command must be retried once they are in
     /// `loadedChunks`.
     package var missingChunks: [[UInt8]] = []
+
+    /// The contents of the chunks loaded so far, by name. A chunk that no longer exists is empty.
+    package var loadedChunks: [[UInt8]: [UInt8]] {
+        get { availableChunks.loaded }
+        set { availableChunks.loaded = newValue }
+    }
+
+    /// The source of the chunks that are not in `loadedChunks`, if this node has one.
+    package var localChunks: LocalChunkReader? {
+        get { availableChunks.local }
+        set { availableChunks.local = newValue }
+    }
 
     /// Collects the missing chunks of a batch of commands on one value, so that they can be loaded
     /// together.
@@ -33,7 +44,9 @@ package struct StoredValue: Sendable {
         /// It also restores the loaded chunks, which a script drops. The next command would
         /// otherwise report them as missing in every attempt.
         package mutating func collect(from value: inout StoredValue?) {
-            if let loaded = before?.loadedChunks, !loaded.isEmpty { value?.loadedChunks = loaded }
+            if let chunks = before?.availableChunks, chunks.local != nil || !chunks.loaded.isEmpty {
+                value?.availableChunks = chunks
+            }
             guard let more = value?.missingChunks, !more.isEmpty else { return }
             names += more
             value?.missingChunks = []
@@ -57,6 +70,7 @@ package struct StoredValue: Sendable {
         case stream(StreamValue)
         case edited(CollectionEditOverlay)
         case table(ChunkedTable)
+        case list(ChunkedList)
 
         var encoded: [UInt8] {
             switch self {
@@ -65,6 +79,7 @@ package struct StoredValue: Sendable {
             case .stream(let stream): stream.text
             case .edited(let lines): lines.encoded
             case .table(let table): table.text
+            case .list(let list): list.text
             }
         }
 
@@ -76,6 +91,7 @@ package struct StoredValue: Sendable {
             case .stream(let stream): stream.maxEncodedSize
             case .edited(let lines): lines.maxEncodedSize
             case .table(let table): table.text.count
+            case .list(let list): list.text.count
             }
         }
     }
@@ -97,6 +113,11 @@ package struct StoredValue: Sendable {
     package var bytes: [UInt8] {
         get { text ?? parsed?.encoded ?? [] }
         set { (text, parsed, maxEncodedSize) = (newValue, nil, nil) }
+    }
+
+    /// Replaces the contents, and keeps the type, the expiry and the available chunks.
+    mutating func replace(with form: ParsedForm) {
+        (text, parsed, maxEncodedSize) = (nil, form, nil)
     }
 
     /// Encodes the parsed form once, so that repeated reads of `bytes` are cheap.
@@ -137,6 +158,7 @@ package struct StoredValue: Sendable {
     /// Chooses the representation for a batch of `count` commands. For a small batch, editing the
     /// text in place is fastest.
     package mutating func prepare(forCommands count: Int) {
+        if contentType.isChunked { return parse() }
         guard count > 16, let text = lines else { return }
         switch contentType {
         case .hash, .set, .sortedSet:
@@ -183,10 +205,11 @@ package struct StoredValue: Sendable {
 
     /// Parses a collection once for the commands that follow.
     package mutating func parse() {
-        guard parsed == nil, contentType.isCollection,
-            !contentType.isChunked || contentType == .chunkedStream
-        else { return }
+        guard parsed == nil, contentType.isCollection else { return }
         switch contentType {
+        case .chunkedList: parsed = ChunkedList(of: self).map { .list($0) }
+        case .chunkedHash, .chunkedSet, .chunkedSortedSet:
+            parsed = ChunkedTable(of: self).map { .table($0) }
         case .sortedSet: parsed = (try? AtomicCommand.members(self)).map { .members($0) }
         case .stream, .chunkedStream: parsed = (try? StreamValue(self)).map { .stream($0) }
         default: parsed = .elements(CollectionTextCodec.decode(bytes))
@@ -209,9 +232,9 @@ extension StoredValue: Hashable {
         guard left.contentType == right.contentType, left.expiry == right.expiry else {
             return false
         }
-        if let one = left.text, let other = right.text { return one == other }
+        if let one = left.text, let other = right.text { return one.hasSameBytes(as: other) }
         if let one = left.parsed, let other = right.parsed { return one == other }
-        return left.bytes == right.bytes
+        return left.bytes.hasSameBytes(as: right.bytes)
     }
 
     package func hash(into hasher: inout Hasher) {

@@ -1,66 +1,5 @@
 import GrepvineDistCore
 
-/// The sort key that determines which chunk holds an element of a chunked collection.
-protocol ChunkSortKey: Comparable, Hashable, Sendable {
-    init(_ element: CollectionElement)
-    /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
-    init(encoded: ArraySlice<UInt8>)
-    /// The position as stored in the root record (the record under the collection's own key, which
-    /// lists its chunks). It contains no line feed.
-    var encoded: [UInt8] { get }
-    /// Returns a position with a short encoding that is above `previous` and not above this one.
-    func shortened(above previous: Self) -> Self
-    /// Whether the lines of a chunk always have distinct positions in ascending order.
-    static var hasOrderedLines: Bool { get }
-}
-
-extension ChunkSortKey {
-    static var hasOrderedLines: Bool { false }
-
-    func shortened(above previous: Self) -> Self { self }
-}
-
-/// A position given by the hash of an element's name. It is below 2^48, so every client can
-/// represent it as a SCAN cursor. The hash is part of the storage format and must not change.
-struct NameHashSortKey: ChunkSortKey {
-    let number: UInt64
-
-    init(number: UInt64) { self.number = number }
-
-    init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
-
-    init(_ element: CollectionElement) { self.init(element.name) }
-
-    init(encoded: ArraySlice<UInt8>) {
-        number = encoded.reduce(0) { $0 &* 10 &+ UInt64($1 &- 48) }
-    }
-
-    /// Parses a SCAN cursor. Returns nil if the argument is not a valid cursor.
-    init?(cursor argument: [UInt8]) {
-        guard (1...15).contains(argument.count), argument.allSatisfy({ (48...57).contains($0) })
-        else { return nil }
-        self.init(encoded: argument[...])
-    }
-
-    var encoded: [UInt8] { Array(String(number).utf8) }
-
-    static func < (left: Self, right: Self) -> Bool { left.number < right.number }
-}
-
-extension ScoredMember: ChunkSortKey {
-    init(encoded: ArraySlice<UInt8>) { self.init(CollectionTextCodec.element(encoded)) }
-
-    var encoded: [UInt8] { Array(CollectionTextCodec.encode([element]).dropLast()) }
-
-    /// Keeps only as much of the member as tells it from `previous`, so that large members do not
-    /// fill the root record.
-    func shortened(above previous: ScoredMember) -> ScoredMember {
-        guard score == previous.score else { return ScoredMember(member: [], score: score) }
-        let shared = zip(member, previous.member).prefix { $0 == $1 }.count
-        return ScoredMember(member: Array(member.prefix(shared + 1)), score: score)
-    }
-}
-
 /// The ordered list of a collection's chunks, as stored in its root record. Each chunk holds the
 /// elements from its lower bound up to that of the next chunk. The first chunk also holds any
 /// elements below its lower bound.
@@ -71,24 +10,42 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     struct Chunk: Hashable, Sendable {
         let elements: Int
         let bytes: Int
-        /// The byte range of the chunk's line in the root record. The line has the name, element
-        /// count, size and lower bound, each preceded by a tab. Empty if the chunk is not stored
-        /// yet.
-        fileprivate var line: Range<Int> = 0..<0
-        fileprivate var new: UnstoredChunk?
+        fileprivate var contents: Contents
+
+        fileprivate var new: UnstoredChunk? {
+            if case .unstored(let chunk) = contents { chunk } else { nil }
+        }
+
+        fileprivate var isNew: Bool { if case .unstored = contents { true } else { false } }
+    }
+
+    fileprivate enum Contents: Hashable, Sendable {
+        /// The byte range of the chunk's line in the root record, and the offset of its last field.
+        /// The line has the name, element count, size and lower bound, each preceded by a tab.
+        case stored(line: Range<Int>, lowerBound: Int)
+        indirect case unstored(UnstoredChunk)
     }
 
     /// The contents of a chunk that is not stored yet.
     fileprivate struct UnstoredChunk: Hashable, Sendable {
         let first: Position
         let text: [UInt8]
+        /// The name of the stored chunk that this one replaces, if any.
+        var origin: [UInt8]?
         var name: [UInt8] = []
+    }
+
+    private struct Replacement: Hashable, Sendable {
+        let index: Int
+        let text: [UInt8]
     }
 
     private(set) var chunks: [Chunk] = []
     /// The text of the root record: the record under the collection's own key, which lists its
     /// chunks.
     private var record: [UInt8] = []
+    /// The replacements that `commit` will make, in order.
+    private var staged: [Replacement] = []
 
     init() {}
 
@@ -99,40 +56,37 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         chunks = [Self.chunk(text, from: Position(CollectionTextCodec.element(line)))]
     }
 
-    private static func chunk(_ text: [UInt8], from first: Position) -> Chunk {
+    private static func chunk(_ text: [UInt8], from first: Position, origin: [UInt8]? = nil)
+        -> Chunk
+    {
         Chunk(
             elements: CollectionTextCodec.count(text), bytes: text.count,
-            new: UnstoredChunk(first: first, text: text))
+            contents: .unstored(UnstoredChunk(first: first, text: text, origin: origin)))
     }
 
     var elements: Int { chunks.reduce(0) { $0 + $1.elements } }
 
     var bytes: Int { chunks.reduce(0) { $0 + $1.bytes } }
 
-    func isNew(_ index: Int) -> Bool { chunks[index].new != nil }
+    func isNew(_ index: Int) -> Bool { chunks[index].isNew }
 
-    var hasNewChunks: Bool { chunks.contains { $0.new != nil } }
+    var hasNewChunks: Bool { chunks.contains(where: \.isNew) }
 
     /// The names of the stored chunks; see `InternalKey.chunk`.
     var names: [[UInt8]] { chunks.indices.compactMap(name) }
 
     private func name(_ index: Int) -> [UInt8]? {
-        let chunk = chunks[index]
-        guard chunk.new == nil else { return nil }
-        return Array(record[(chunk.line.lowerBound + 1)...].prefix { $0 != Self.tab })
+        guard case .stored(let line, _) = chunks[index].contents else { return nil }
+        return Array(record[(line.lowerBound + 1)...].prefix { $0 != Self.tab })
     }
 
     /// Returns the lowest position (the sort key of an element) that a chunk covers. Only the first
     /// chunk can hold elements below its lower bound.
     func lowerBound(_ index: Int) -> Position {
-        let chunk = chunks[index]
-        if let new = chunk.new { return new.first }
-        var start = chunk.line.lowerBound
-        for _ in 0..<3 {
-            start += 1
-            while record[start] != Self.tab { start += 1 }
+        switch chunks[index].contents {
+        case .stored(let line, let start): Position(encoded: record[start..<line.upperBound - 1])
+        case .unstored(let new): new.first
         }
-        return Position(encoded: record[(start + 1)..<(chunk.line.upperBound - 1)])
     }
 
     /// Returns the lines of a chunk, or no bytes if the chunk does not exist or is not loaded.
@@ -147,7 +101,13 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
         var (low, high) = (0, chunks.count)
         while low < high {
             let middle = (low + high) / 2
-            if lowerBound(middle) <= position { low = middle + 1 } else { high = middle }
+            let isBelow =
+                switch chunks[middle].contents {
+                case .stored(let line, let start):
+                    position.isBelow(encoded: record[start..<line.upperBound - 1])
+                case .unstored(let new): position < new.first
+                }
+            if isBelow { high = middle } else { low = middle + 1 }
         }
         return max(0, low - 1)
     }
@@ -164,7 +124,28 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
             chunks.remove(at: index)
             return
         }
-        chunks[index] = Self.chunk(text, from: lowerBound(index))
+        let origin = chunks[index].new?.origin ?? name(index)
+        chunks[index] = Self.chunk(text, from: lowerBound(index), origin: origin)
+    }
+
+    /// Records a call of `set` for `commit` to make. A command can therefore be abandoned when it
+    /// finds a chunk missing, without having copied the index.
+    mutating func stage(_ index: Int, to text: [UInt8]) {
+        staged.append(Replacement(index: index, text: text))
+    }
+
+    var hasStagedChunks: Bool { !staged.isEmpty }
+
+    /// The number of chunks after `commit`.
+    var stagedCount: Int { chunks.count - staged.count(where: \.text.isEmpty) }
+
+    /// The size in bytes of the largest chunk that `commit` will set.
+    var maxStagedSize: Int { staged.reduce(0) { max($0, $1.text.count) } }
+
+    mutating func commit() {
+        let replacements = staged
+        staged = []
+        for replacement in replacements { set(replacement.index, to: replacement.text) }
     }
 
     /// Groups lines by the index of the chunk whose range covers them.
@@ -184,7 +165,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
 
     /// Splits the unstored chunks that are larger than twice `size`.
     mutating func split(to size: Int) {
-        let isOversized = { (chunk: Chunk) in chunk.new != nil && chunk.bytes > 2 * size }
+        let isOversized = { (chunk: Chunk) in chunk.isNew && chunk.bytes > 2 * size }
         guard chunks.contains(where: isOversized) else { return }
         chunks = chunks.flatMap { chunk in
             guard isOversized(chunk), let new = chunk.new else { return [chunk] }
@@ -201,7 +182,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
             let text = Array(new.text[start..<end])
             let line = text[..<CollectionTextCodec.end(ofFirst: 1, in: text)]
             let first = Position(CollectionTextCodec.element(line))
-            chunks.append(chunk(text, from: start == 0 ? min(new.first, first) : first))
+            let bound = start == 0 ? min(new.first, first) : first
+            chunks.append(chunk(text, from: bound, origin: new.origin))
             start = end
         }
         return chunks
@@ -230,10 +212,13 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     }
 
     /// Assigns a name to each chunk that is not stored yet.
-    mutating func name(_ name: (_ text: [UInt8]) -> [UInt8]?) {
+    mutating func name(_ name: (_ text: [UInt8], _ origin: [UInt8]?) -> [UInt8]?) {
         for index in chunks.indices {
-            guard let new = chunks[index].new, let name = name(new.text) else { continue }
-            chunks[index].new?.name = name
+            guard var new = chunks[index].new, let name = name(new.text, new.origin) else {
+                continue
+            }
+            new.name = name
+            chunks[index].contents = .unstored(new)
         }
     }
 
@@ -246,17 +231,28 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
 
     /// Appends one line per chunk to `text`.
     func write(to text: inout [UInt8]) {
+        // Consecutive lines of the stored index are copied together.
+        var unchanged = 0..<0
         for chunk in chunks {
-            guard let new = chunk.new else {
-                text += record[chunk.line]
-                continue
+            switch chunk.contents {
+            case .stored(let line, _) where line.lowerBound == unchanged.upperBound:
+                unchanged = unchanged.lowerBound..<line.upperBound
+            case .stored(let line, _):
+                text += record[unchanged]
+                unchanged = line
+            case .unstored(let new):
+                text += record[unchanged]
+                unchanged = 0..<0
+                text.append(Self.tab)
+                text += new.name
+                CollectionTextCodec.appendColumn(chunk.elements, to: &text)
+                CollectionTextCodec.appendColumn(chunk.bytes, to: &text)
+                text.append(Self.tab)
+                text += new.first.encoded
+                text.append(CollectionTextCodec.lineFeed)
             }
-            text.append(Self.tab)
-            text += new.name
-            text += "\t\(chunk.elements)\t\(chunk.bytes)\t".utf8
-            text += new.first.encoded
-            text.append(CollectionTextCodec.lineFeed)
         }
+        text += record[unchanged]
     }
 
     /// Parses `count` lines of a stored chunk index, one per chunk, from offset `start` in
@@ -265,48 +261,34 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     /// - Returns: nil if a line is malformed or missing.
     init?(_ record: [UInt8], from start: inout Int, count: Int = .max) {
         self.record = record
-        while start < record.count, chunks.count < count {
-            let lowerBound = start
-            // The number of fields read so far from this chunk's line, and the chunk's element
-            // count and size.
-            var (fields, elements, bytes) = (0, 0, 0)
-            while fields < 4 {
-                guard start < record.count, record[start] == Self.tab else { return nil }
-                start += 1
-                fields += 1
-                while start < record.count, record[start] != Self.tab, fields < 4 {
-                    let digit = Int(record[start] &- 48)
-                    switch fields {
-                    case 1: break
-                    case _ where digit > 9 || max(elements, bytes) >= Self.maxChunkSize: return nil
-                    case 2: elements = elements &* 10 &+ digit
-                    default: bytes = bytes &* 10 &+ digit
-                    }
-                    start += 1
-                }
-            }
-            while start < record.count, record[start] != CollectionTextCodec.lineFeed { start += 1 }
-            guard start < record.count, max(elements, bytes) < Self.maxChunkSize else { return nil }
-            start += 1
-            chunks.append(Chunk(elements: elements, bytes: bytes, line: lowerBound..<start))
+        let text = unsafe record.span.bytes
+        var offset = start
+        while offset < text.byteCount, chunks.count < count {
+            let (lineStart, end) = (offset, text.lineFeedOffset(from: offset))
+            guard end < text.byteCount, text[offset] == Self.tab else { return nil }
+            offset += 1
+            while offset < end, text[offset] != Self.tab { offset += 1 }
+            guard let elements = Self.number(in: text, after: &offset, before: end),
+                let bytes = Self.number(in: text, after: &offset, before: end)
+            else { return nil }
+            let contents = Contents.stored(line: lineStart..<end + 1, lowerBound: offset + 1)
+            chunks.append(Chunk(elements: elements, bytes: bytes, contents: contents))
+            offset = end + 1
         }
         guard count == .max || chunks.count == count else { return nil }
+        start = offset
     }
-}
 
-/// The chunks loaded for a command, and the names of those that it requested but that are not
-/// loaded. If any chunk is missing, the command's result is discarded and the command is retried
-/// after loading them.
-struct LoadedChunks {
-    private let texts: [[UInt8]: [UInt8]]
-    private(set) var missing: [[UInt8]] = []
-    private var requested: Set<[UInt8]> = []
-
-    init(_ texts: [[UInt8]: [UInt8]]) { self.texts = texts }
-
-    mutating func text(of name: [UInt8]) -> [UInt8] {
-        if let text = texts[name] { return text }
-        if requested.insert(name).inserted { missing.append(name) }
-        return []
+    /// Parses the number between the tab at `offset` and the next one, to which `offset` moves.
+    private static func number(in text: RawSpan, after offset: inout Int, before end: Int) -> Int? {
+        var number = 0
+        offset += 1
+        while offset < end, text[offset] != tab {
+            let digit = Int(text[offset] &- 48)
+            number = number &* 10 &+ digit
+            guard digit <= 9, number < maxChunkSize else { return nil }
+            offset += 1
+        }
+        return offset < end ? number : nil
     }
 }

@@ -29,12 +29,15 @@ extension ChunkedList {
 
         /// Parses an index line without its line feed. Returns nil if it is malformed.
         init?(line: ArraySlice<UInt8>) {
-            let fields = line.dropFirst().split(
-                separator: Self.tab, maxSplits: 3, omittingEmptySubsequences: false)
-            guard fields.count >= 3, fields[0].isEmpty == (fields.count == 4) else { return nil }
-            name = Array(fields[0])
-            (elements, bytes) = (Self.number(fields[1]), Self.number(fields[2]))
-            columns = fields.count == 4 ? fields[3] : nil
+            guard let nameEnd = line.dropFirst().firstIndex(of: Self.tab),
+                let countEnd = line[(nameEnd + 1)...].firstIndex(of: Self.tab)
+            else { return nil }
+            let sizeEnd = line[(countEnd + 1)...].firstIndex(of: Self.tab)
+            name = Array(line[line.startIndex + 1..<nameEnd])
+            guard name.isEmpty == (sizeEnd != nil) else { return nil }
+            elements = Self.number(line[nameEnd + 1..<countEnd])
+            bytes = Self.number(line[countEnd + 1..<(sizeEnd ?? line.endIndex)])
+            columns = sizeEnd.map { line[($0 + 1)...] }
         }
 
         /// Parses decimal digits without validation, for speed: an index can have thousands of
@@ -46,7 +49,7 @@ extension ChunkedList {
         var isStored: Bool { columns == nil }
 
         /// Returns the chunk's elements, one per line, or nil if it is stored and not in `loaded`.
-        func text(in loaded: [[UInt8]: [UInt8]]) -> [UInt8]? {
+        func text(in loaded: AvailableChunks) -> [UInt8]? {
             guard let columns else { return loaded[name] }
             return columns.map { $0 == Self.tab ? Self.lineFeed : $0 } + [Self.lineFeed]
         }

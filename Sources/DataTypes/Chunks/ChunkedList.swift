@@ -9,7 +9,7 @@ package import GrepvineDistCore
 /// head, and the element count and size of all chunks. One line per chunk follows, with its name,
 /// element count and size, and then the head and the tail. Header and index lines begin with a tab,
 /// which no element line does. In memory, a fifth number marks an index with unstored chunks.
-package struct ChunkedList: Sendable {
+package struct ChunkedList: Hashable, Sendable {
     /// The list's first elements, one per line. They are stored under the list's own key, not in a
     /// chunk.
     var head: [UInt8]
@@ -18,9 +18,15 @@ package struct ChunkedList: Sendable {
     var tail: [UInt8]
     /// The chunk index, one line per chunk. It stays unparsed because most commands only copy it.
     private var index: [UInt8]
-    private var chunkTotals: (elements: Int, bytes: Int)
+    private var chunkTotals = Totals()
     /// Whether the index may have chunks that a command has changed and that are not stored yet.
     private var hasUnstoredChunks = false
+
+    /// The element count and size of all chunks.
+    private struct Totals: Hashable {
+        var elements = 0
+        var bytes = 0
+    }
 
     /// The maximum number of bytes of chunks that one command can load. They must fit into one
     /// network frame between nodes.
@@ -42,18 +48,23 @@ package struct ChunkedList: Sendable {
         index = Array(text[start..<first])
         head = Array(text[first..<last])
         tail = Array(text[last...])
-        chunkTotals = (Int(sizes[2]), Int(sizes[3]))
+        chunkTotals = Totals(elements: Int(sizes[2]), bytes: Int(sizes[3]))
         hasUnstoredChunks = sizes.count == 5
     }
 
     /// Returns nil if the value is not a valid chunked list.
     package init?(of value: StoredValue) {
         guard value.contentType == .chunkedList else { return nil }
-        self.init(value.bytes)
+        if case .list(let list)? = value.parsed {
+            self = list
+            return
+        }
+        guard let list = ChunkedList(value.bytes) else { return nil }
+        self = list
     }
 
     private init(unchunked text: [UInt8]) {
-        (head, tail, index, chunkTotals) = (text, [], [], (0, 0))
+        (head, tail, index) = (text, [], [])
     }
 
     /// Splits a line that begins with a tab into its tab-separated fields.
@@ -92,7 +103,7 @@ package struct ChunkedList: Sendable {
     /// Replaces the chunk index. Empty chunks are left out.
     mutating func setChunks(_ chunks: [Chunk]) {
         let chunks = chunks.filter { $0.elements > 0 }
-        (index, chunkTotals) = ([], (0, 0))
+        (index, chunkTotals) = ([], Totals())
         hasUnstoredChunks = chunks.contains { !$0.isStored }
         add(chunks, atHead: true)
     }
@@ -104,7 +115,7 @@ package struct ChunkedList: Sendable {
             value = text.isEmpty ? nil : StoredValue(text, .list, expiry: value?.expiry)
             return
         }
-        value?.bytes = text
+        value?.replace(with: .list(self))
     }
 
     /// Returns the list's first chunk if `atHead` is set, and otherwise its last chunk.
@@ -133,66 +144,12 @@ package struct ChunkedList: Sendable {
     /// The names of the stored chunks.
     var names: [[UInt8]] { chunks.filter(\.isStored).map(\.name) }
 
-    /// Returns the chunk names listed in `text`, the record under the key of a chunked collection
-    /// of any type. A name is the first field of each line that begins with a tab, except the first
-    /// line.
-    package static func names(in text: [UInt8]) -> [[UInt8]] {
-        text.first == tab ? names(of: text, from: 0, to: text.count) : []
-    }
-
-    /// Returns the chunk names on the lines that begin in `start..<end`, skipping the record's
-    /// header line.
-    private static func names(of text: [UInt8], from start: Int, to end: Int) -> [[UInt8]] {
-        var names: [[UInt8]] = []
-        var start = start > 0 ? start : (text.firstIndex(of: lineFeed) ?? text.count) + 1
-        while start < end, text[start] == tab {
-            let name = text[(start + 1)...].prefix { $0 != tab && $0 != lineFeed }
-            if !name.isEmpty { names.append(Array(name)) }
-            start = CollectionTextCodec.end(ofFirst: 1, in: text, from: name.endIndex)
-        }
-        return names
-    }
-
-    /// Returns the names of the chunks that the `old` version of a collection's record lists but
-    /// the `new` version does not.
-    package static func names(in old: [UInt8], missingFrom new: [UInt8]) -> [[UInt8]] {
-        // Skip the bytes that the old and new records share at their start and end, which cover
-        // almost all lines.
-        let (first, last) = unsafe (old.span.bytes, new.span.bytes)
-        let commonLength = min(first.byteCount, last.byteCount)
-        var (start, end) = (0, 0)
-        while start + 8 <= commonLength, first.loadUInt64(start) == last.loadUInt64(start) {
-            start += 8
-        }
-        while end + 8 <= commonLength - start,
-            first.loadUInt64(first.byteCount - end - 8) == last.loadUInt64(last.byteCount - end - 8)
-        {
-            end += 8
-        }
-        while start > 0, old[start - 1] != lineFeed { start -= 1 }
-        let remaining = Set(names(of: new, from: start, to: new.count - end))
-        return names(of: old, from: start, to: old.count - end).filter { !remaining.contains($0) }
-    }
-
     /// Returns all elements as the text of an unchunked list.
-    func text(with loaded: [[UInt8]: [UInt8]]) -> [UInt8] {
+    func text(with loaded: AvailableChunks) -> [UInt8] {
         chunks.reduce(into: head) { $0 += $1.text(in: loaded) ?? [] } + tail
     }
 
     // MARK: Chunks
-
-    /// The maximum length of a chunk name, in bytes. Reserving this length means that, for a given
-    /// collection, either the key of every chunk fits or none does.
-    private static let maxNameLength = 32
-
-    /// Returns a name that no other chunk of the collection has, or nil if the chunk's key would be
-    /// too long.
-    static func makeChunkName(_ number: Int, _ version: Version, _ list: Key) -> [UInt8]? {
-        guard list.bytes.count + InternalKey.maxChunkOverhead + maxNameLength <= Key.maxLength
-        else { return nil }
-        let versionHash = FastHash.fold(version.clock.rawValue, version.origin)
-        return Array("\(String(versionHash, radix: 36)).\(String(number, radix: 36))".utf8)
-    }
 
     /// Moves the elements of the first or last chunk into `head` or `tail`, which are stored under
     /// the list's own key.
@@ -266,6 +223,8 @@ package struct ChunkedList: Sendable {
         package let key: Key
         package let text: [UInt8]
         package let contentType: ContentType
+        /// The name of the stored chunk of which this one is a changed copy, if that is known.
+        package let origin: [UInt8]?
     }
 
     /// Moves elements of a large collection of any type into chunks; for a chunked list, those of
@@ -273,23 +232,25 @@ package struct ChunkedList: Sendable {
     ///
     /// - Parameters:
     ///   - version: The version of the root record, from which chunk names are derived.
-    ///   - size: The chunk size, in bytes.
+    ///   - maxSize: The chunk size for the longest lists, in bytes.
     package static func splitIntoChunks(
-        _ value: StoredValue, of key: Key, under version: Version, size: Int
+        _ value: StoredValue, of key: Key, under version: Version, size maxSize: Int
     ) -> ChunkedWrite? {
         var list: ChunkedList
         switch value.contentType {
         case .list:
             let text = value.bytes
-            guard text.count > size * 5 / 2, text.last == lineFeed else { return nil }
+            guard text.count > maxSize * 5 / 2, text.last == lineFeed else { return nil }
             list = ChunkedList(unchunked: text)
         case .chunkedList:
-            guard let existing = ChunkedList(value.bytes) else { return nil }
+            guard let existing = ChunkedList(of: value) else { return nil }
             list = existing
         case .stream, .chunkedStream:
-            return StreamValue.splitIntoChunks(value, of: key, under: version, size: size)
-        default: return ChunkedTable.splitIntoChunks(value, of: key, under: version, size: size)
+            return StreamValue.splitIntoChunks(value, of: key, under: version, size: maxSize)
+        default: return ChunkedTable.splitIntoChunks(value, of: key, under: version, size: maxSize)
         }
+        // Each push rewrites the ends and the index, so the chunks grow with the list.
+        let size = min(maxSize, max(maxSize / 4, ChunkedTable.targetChunkSize(of: list.bytes)))
         var new = ChunkBuilder(of: key, version)
         list.storeChangedChunks(size: size, &new)
         if value.contentType == .list {
@@ -317,7 +278,9 @@ package struct ChunkedList: Sendable {
         guard hasUnstoredChunks else { return }
         setChunks(
             chunks.flatMap { chunk -> [Chunk] in
-                guard !chunk.isStored, let text = chunk.text(in: [:]) else { return [chunk] }
+                guard !chunk.isStored, let text = chunk.text(in: AvailableChunks()) else {
+                    return [chunk]
+                }
                 return new.split(text[...], to: text.count < 2 * size ? text.count : size)
             })
     }
@@ -325,22 +288,34 @@ package struct ChunkedList: Sendable {
     /// Names and collects the new chunks for one write of a collection.
     struct ChunkBuilder {
         private let key: Key
-        private let version: Version
+        /// The start of every name: a hash of the version, which no other write of the key has.
+        private let namePrefix: [UInt8]
         private(set) var all: [NewChunk] = []
         /// Whether a chunk could not be named because the collection's key is too long.
         private(set) var hasFailed = false
 
-        init(of key: Key, _ version: Version) { (self.key, self.version) = (key, version) }
+        /// The maximum length of a chunk name, in bytes. Reserving this length means that, for a
+        /// given collection, either the key of every chunk fits or none does.
+        private static let maxNameLength = 32
+
+        init(of key: Key, _ version: Version) {
+            let versionHash = FastHash.fold(version.clock.rawValue, version.origin)
+            (self.key, namePrefix) = (key, Array("\(String(versionHash, radix: 36)).".utf8))
+        }
 
         /// Adds a chunk and returns its name, or nil if it cannot be named.
-        mutating func add(_ text: [UInt8], _ type: ContentType) -> [UInt8]? {
-            guard let name = ChunkedList.makeChunkName(all.count, version, key) else {
+        mutating func add(_ text: [UInt8], _ type: ContentType, origin: [UInt8]? = nil) -> [UInt8]?
+        {
+            let maxKeyLength = key.bytes.count + InternalKey.maxChunkOverhead + Self.maxNameLength
+            guard maxKeyLength <= Key.maxLength else {
                 hasFailed = true
                 return nil
             }
+            let name = namePrefix + String(all.count, radix: 36).utf8
             all.append(
                 NewChunk(
-                    key: InternalKey.chunk(name, of: key), text: text, contentType: type))
+                    key: InternalKey.chunk(name, of: key), text: text, contentType: type,
+                    origin: origin))
             return name
         }
 

@@ -42,7 +42,10 @@ struct ChunkedTable: Hashable, Sendable {
     }
 
     var text: [UInt8] {
-        var text = Array("\t\(byName.chunks.count)\n".utf8)
+        var text: [UInt8] = []
+        text.reserveCapacity((byName.chunks.count + byScore.chunks.count) * Int(Self.indexLineSize))
+        CollectionTextCodec.appendColumn(byName.chunks.count, to: &text)
+        text.append(CollectionTextCodec.lineFeed)
         byName.write(to: &text)
         byScore.write(to: &text)
         return text
@@ -97,7 +100,9 @@ struct ChunkedTable: Hashable, Sendable {
         }
         let isNew = value.contentType != table.type.chunked
         let bytes = max(table.byName.bytes, table.byScore.bytes)
-        let targetSize = max(size / 8, targetChunkSize(of: bytes))
+        // A round under load rewrites many chunks but only one index, so the chunks are smaller
+        // than is best for a single update.
+        let targetSize = max(size / 16, targetChunkSize(of: bytes) / 2)
         table.byName.split(to: targetSize)
         table.byScore.split(to: targetSize)
         // Chunking gains nothing if a single element makes up almost the entire collection.
@@ -106,8 +111,8 @@ struct ChunkedTable: Hashable, Sendable {
         // A sorted set is stored twice, in chunks by name and in chunks by score. The chunks by
         // name get their own content type so that grep skips them.
         let type = table.type == .sortedSet ? ContentType.chunkByName : .chunk
-        table.byName.name { new.add($0, type) }
-        table.byScore.name { new.add($0, .chunk) }
+        table.byName.name { new.add($0, type, origin: $1) }
+        table.byScore.name { new.add($0, .chunk, origin: $1) }
         guard !new.hasFailed else { return nil }
         return ChunkedList.ChunkedWrite(
             value: StoredValue(table.text, table.type.chunked, expiry: value.expiry),
@@ -116,22 +121,37 @@ struct ChunkedTable: Hashable, Sendable {
 
     private var hasNewChunks: Bool { byName.hasNewChunks || byScore.hasNewChunks }
 
+    var hasStagedChunks: Bool { byName.hasStagedChunks || byScore.hasStagedChunks }
+
+    /// Applies the changes that a command has staged.
+    mutating func commit() {
+        let largest = byScore.maxStagedSize
+        byName.commit()
+        byScore.commit()
+        // A long batch with ascending scores fills one chunk, which every command would copy.
+        guard largest > 2 * Self.minBatchChunkSize else { return }
+        byScore.split(to: max(Self.minBatchChunkSize, Self.targetChunkSize(of: byScore.bytes)))
+    }
+
+    /// The smallest size to which a chunk is split before the collection is written, in bytes.
+    private static let minBatchChunkSize = 16 << 10
+
     // MARK: Members of a sorted set
 
-    /// Replaces the members in `old`, which must exist, with those in `new`. This adds members,
-    /// removes them or changes their scores.
+    /// Stages the replacement of the members in `old`, which must exist, with those in `new`. This
+    /// adds members, removes them or changes their scores. Both arrays are in score order.
     mutating func replace(
         _ old: [ScoredMember], by new: [ScoredMember], _ loadedChunks: inout LoadedChunks
     ) {
-        let before = Dictionary(old.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
-        let after = Dictionary(new.map { ($0.member, $0.score) }, uniquingKeysWith: { $1 })
-        let removed = old.filter { after[$0.member] != $0.score }
-        let added = new.filter { before[$0.member] != $0.score }
-        var changed = self
+        var (removed, added, rest) = ([ScoredMember](), [ScoredMember](), new[...])
+        for member in old {
+            while let first = rest.first, first < member { added.append(rest.removeFirst()) }
+            if rest.first == member { rest.removeFirst() } else { removed.append(member) }
+        }
+        added += rest
         // The chunks by score are usually not loaded yet, and a retry would discard any other work.
-        changed.updateByScore(removing: removed, adding: added, &loadedChunks)
-        changed.updateByName(removing: removed, adding: added, &loadedChunks)
-        if loadedChunks.missing.isEmpty { self = changed }
+        updateByScore(removing: removed, adding: added, &loadedChunks)
+        updateByName(removing: removed, adding: added, &loadedChunks)
     }
 
     /// Rewrites each affected chunk of `byName` once.
@@ -139,17 +159,48 @@ struct ChunkedTable: Hashable, Sendable {
         removing removed: [ScoredMember], adding added: [ScoredMember],
         _ loadedChunks: inout LoadedChunks
     ) {
-        let names = Dictionary(grouping: removed.map(\.member)) {
-            byName.index(of: NameHashSortKey($0))
-        }
-        let new = Dictionary(grouping: added) { byName.index(of: NameHashSortKey($0.member)) }
+        let changes = Self.changes(removing: removed, adding: added)
+        let groups = Self.grouped(changes) { byName.index(of: NameHashSortKey($0.member.member)) }
         // Update in reverse order, because removing an empty chunk shifts the later indexes.
-        for index in Set(names.keys).union(new.keys).sorted(by: >) {
+        for (index, changes) in groups.reversed() {
             let old = byName.text(index, &loadedChunks)
             guard loadedChunks.missing.isEmpty else { continue }
-            let kept = CollectionTextCodec.partition(old, byNames: names[index] ?? []).others
-            let lines = CollectionTextCodec.encode(new[index, default: []].map(\.element))
-            byName.set(index, to: kept + lines)
+            let names = changes.compactMap { $0.isAdded ? nil : $0.member.member }
+            var text = CollectionTextCodec.partition(old, byNames: names).others
+            text += CollectionTextCodec.encode(
+                changes.compactMap { $0.isAdded ? $0.member.element : nil })
+            byName.stage(index, to: text)
+        }
+    }
+
+    private typealias Change = (member: ScoredMember, isAdded: Bool)
+
+    private static func changes(removing removed: [ScoredMember], adding added: [ScoredMember])
+        -> [Change]
+    {
+        removed.map { ($0, false) } + added.map { ($0, true) }
+    }
+
+    /// Groups items by the index of their chunk, in ascending order of the indexes. The items of a
+    /// chunk keep their order.
+    static func grouped<Item>(
+        _ items: [Item], by chunk: (Item) -> Int
+    ) -> [(index: Int, items: [Item])] {
+        let indexes = items.map(chunk)
+        guard let first = indexes.first else { return [] }
+        if indexes.allSatisfy({ $0 == first }) { return [(first, items)] }
+        var groups: [(index: Int, items: [Item])] = []
+        for item in items.indices.sorted(by: { (indexes[$0], $0) < (indexes[$1], $1) }) {
+            if groups.last?.index != indexes[item] { groups.append((indexes[item], [])) }
+            groups[groups.count - 1].items.append(items[item])
+        }
+        return groups
+    }
+
+    /// Groups distinct names by the chunk of `byName` that covers them.
+    func namesByChunk(_ names: [[UInt8]]) -> [(index: Int, items: [[UInt8]])] {
+        Self.grouped(names.count > 1 ? Array(Set(names)) : names) {
+            byName.index(of: NameHashSortKey($0))
         }
     }
 
@@ -158,31 +209,33 @@ struct ChunkedTable: Hashable, Sendable {
         removing removed: [ScoredMember], adding added: [ScoredMember],
         _ loadedChunks: inout LoadedChunks
     ) {
-        let changes =
-            removed.map { (member: $0, isAdded: false) } + added.map { (member: $0, isAdded: true) }
-        var byChunk: [Int: [(member: ScoredMember, isAdded: Bool)]] = [:]
-        // The chunk of the previous member, and the lower bound of the chunk after it.
-        var (current, next): (Int, ScoredMember?) = (0, nil)
-        for change in changes.sorted(by: { $0.member < $1.member }) {
-            if next.map({ $0 <= change.member }) ?? byChunk.isEmpty {
-                current = byScore.index(of: change.member)
-                next = current + 1 < byScore.chunks.count ? byScore.lowerBound(current + 1) : nil
-            }
-            byChunk[current, default: []].append(change)
+        let changes = Self.changes(removing: removed, adding: added).sorted {
+            $0.member < $1.member
         }
-        for (index, changes) in byChunk.sorted(by: { $0.key > $1.key }) {
+        // The chunk of the previous member, and the lower bound of the chunk after it.
+        var previous: (index: Int, end: ScoredMember?)?
+        let groups = Self.grouped(changes) { change in
+            if let previous, previous.end.map({ change.member < $0 }) ?? true {
+                return previous.index
+            }
+            let index = byScore.index(of: change.member)
+            let isLast = index + 1 >= byScore.chunks.count
+            previous = (index, isLast ? nil : byScore.lowerBound(index + 1))
+            return index
+        }
+        for (index, changes) in groups.reversed() {
             let old = byScore.text(index, &loadedChunks)
             guard loadedChunks.missing.isEmpty else { continue }
             var (text, start) = ([UInt8](), 0)
+            text.reserveCapacity(old.count + 64)
             for (member, isAdded) in changes {
-                let end = CollectionTextCodec.firstLine(in: old, from: start) {
-                    ScoredMember(CollectionTextCodec.element($0)) < member
-                }
+                let end = CollectionTextCodec.firstLine(in: old, from: start, notBelow: member)
                 text += old[start..<end]
                 if isAdded { text += CollectionTextCodec.encode([member.element]) }
                 start = isAdded ? end : CollectionTextCodec.end(ofFirst: 1, in: old, from: end)
             }
-            byScore.set(index, to: text + old[start...])
+            text += old[start...]
+            byScore.stage(index, to: text)
         }
     }
 

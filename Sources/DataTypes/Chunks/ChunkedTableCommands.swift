@@ -17,29 +17,29 @@ extension AtomicCommand {
     /// Applies the command to a chunked hash, set or sorted set. If it needs chunks that are not
     /// loaded, they are listed in `StoredValue.missingChunks` and the reply must be ignored.
     func apply(toTable value: inout StoredValue?, _ context: Context) -> CommandReply? {
-        guard let stored = value else { return nil }
+        guard let type = value?.contentType else { return nil }
         let known =
-            switch stored.contentType {
+            switch type {
             case .chunkedHash: Self.hashCommandNames
             case .chunkedSet: Self.setCommandNames
             default: Self.sortedSetCommandNames
             }
         guard known.contains(name) else { return nil }
-        guard let table = ChunkedTable(of: stored) else {
+        value?.parse()
+        guard var table = value.flatMap({ ChunkedTable(of: $0) }) else {
             return .error("ERR the value is corrupt: its chunk index is invalid")
         }
-        var (changed, loadedChunks) = (table, LoadedChunks(stored.loadedChunks))
-        guard let reply = apply(to: &changed, &loadedChunks, context) else {
+        var loadedChunks = LoadedChunks(value?.availableChunks ?? AvailableChunks())
+        guard let reply = apply(to: &table, &loadedChunks, context) else {
             return apply(toEntire: table, in: &value, context)
         }
-        var result = value
-        if changed != table { result = stored.updated(changed, &loadedChunks) }
+        if loadedChunks.missing.isEmpty, table.hasStagedChunks {
+            table.commit(to: &value, &loadedChunks)
+        }
         guard loadedChunks.missing.isEmpty else {
             value?.missingChunks = loadedChunks.missing
             return .null
         }
-        result?.loadedChunks = stored.loadedChunks
-        value = result
         return reply
     }
 
@@ -91,29 +91,38 @@ extension AtomicCommand {
         _ loadedChunks: inout LoadedChunks,
         _ context: Context
     ) -> CommandReply {
-        let namesByChunk = Dictionary(grouping: Set(names)) {
-            table.byName.index(of: NameHashSortKey($0))
+        let groups = table.namesByChunk(names)
+        if groups.count == 1 {
+            let text = table.byName.text(groups[0].index, &loadedChunks)
+            guard loadedChunks.missing.isEmpty else { return .null }
+            let (reply, new) = apply(toText: text, of: table.type, context)
+            if let new { table.byName.stage(groups[0].index, to: new) }
+            return reply
         }
-        let positions = namesByChunk.keys.sorted()
-        let texts = positions.map { table.byName.text($0, &loadedChunks) }
+        let texts = groups.map { table.byName.text($0.index, &loadedChunks) }
         guard loadedChunks.missing.isEmpty else { return .null }
-        let parts = zip(positions, texts).map { position, text in
-            positions.count == 1
-                ? (named: text, others: [])
-                : CollectionTextCodec.partition(text, byNames: namesByChunk[position] ?? [])
-        }
-        let text = Array(parts.map(\.named).joined())
-        var subset = text.isEmpty ? nil : StoredValue(text, table.type)
-        let reply = apply(to: &subset, context)
-        let new = subset?.bytes ?? []
-        guard new != text else { return reply }
-        let lines = positions.count == 1 ? [positions[0]: new] : table.byName.linesByChunk(new)
+        let parts = zip(groups, texts).map { CollectionTextCodec.partition($1, byNames: $0.items) }
+        let named = parts.reduce(into: [UInt8]()) { $0 += $1.named }
+        let (reply, new) = apply(toText: named, of: table.type, context)
+        guard let new else { return reply }
+        let lines = table.byName.linesByChunk(new)
         // Update in reverse order, because removing an empty chunk shifts the later indexes.
-        for (position, part) in zip(positions, parts).reversed() {
-            let new = lines[position] ?? []
-            if new != part.named { table.byName.set(position, to: part.others + new) }
+        for (group, part) in zip(groups, parts).reversed() {
+            let new = lines[group.index] ?? []
+            if new != part.named { table.byName.stage(group.index, to: part.others + new) }
         }
         return reply
+    }
+
+    /// Runs the command on a collection with the given lines. Also returns its new lines, or nil if
+    /// they are unchanged.
+    private func apply(
+        toText text: [UInt8], of type: ContentType, _ context: Context
+    ) -> (reply: CommandReply, new: [UInt8]?) {
+        var subset = text.isEmpty ? nil : StoredValue(text, type)
+        let reply = apply(to: &subset, context)
+        let new = subset?.bytes ?? []
+        return (reply, new.hasSameBytes(as: text) ? nil : new)
     }
 
     /// Implements HSCAN, SSCAN and ZSCAN, returning a few chunks per call. The cursor is the name
@@ -188,7 +197,7 @@ extension AtomicCommand {
         var subset = picked.isEmpty ? nil : StoredValue(picked, table.type)
         let reply = applyToAllElements(of: &subset, context)
         if name == "spop", subset == nil {
-            for (index, text) in remainders.reversed() { table.byName.set(index, to: text) }
+            for (index, text) in remainders.reversed() { table.byName.stage(index, to: text) }
         }
         return reply
     }

@@ -140,10 +140,11 @@ extension StoredValue {
             return StoredValue(bytes + text, contentType)
         }
         var table = ChunkedTable(of: self) ?? ChunkedTable(contentType, bytes)
-        var loaded = LoadedChunks(loadedChunks)
+        var loaded = LoadedChunks(availableChunks)
         if action == .appendByScore {
             let members = CollectionTextCodec.decode(text).map { ScoredMember($0) }
             table.updateByScore(removing: [], adding: members, &loaded)
+            table.byScore.commit()
         } else {
             for (index, lines) in table.byName.linesByChunk(text).sorted(by: { $0.key < $1.key }) {
                 let old = table.byName.text(index, &loaded)

@@ -5,12 +5,12 @@ extension StoredValue {
     /// Returns the text of all list elements. If chunks are not loaded, records them in
     /// `missingChunks` and returns nil.
     mutating func reassembledText(_ list: ChunkedList) -> [UInt8]? {
-        let missing = list.names.filter { loadedChunks[$0] == nil }
+        let missing = list.names.filter { availableChunks[$0] == nil }
         guard missing.isEmpty else {
             missingChunks = missing
             return nil
         }
-        return list.text(with: loadedChunks)
+        return list.text(with: availableChunks)
     }
 
     /// Returns a chunked collection as one unchunked value. If chunks are not loaded, records them
@@ -21,7 +21,7 @@ extension StoredValue {
         if let list = ChunkedList(of: self) {
             fullText = self.reassembledText(list)
         } else if let table = ChunkedTable(of: self) {
-            var loadedChunks = LoadedChunks(loadedChunks)
+            var loadedChunks = LoadedChunks(availableChunks)
             fullText = table.reassembledText(&loadedChunks)
             missingChunks = loadedChunks.missing
         } else if contentType == .chunkedStream {
@@ -51,20 +51,25 @@ extension StoredValue {
         if case .stream(let stream)? = parsed { return stream.chunkIndexes.flatMap(\.names) }
         return contentType.isChunked ? ChunkedList.names(in: bytes) : []
     }
+}
 
-    /// Returns the value that represents a modified chunked hash, set or sorted set. With only one
-    /// chunk left it becomes an unchunked collection, and with none it becomes nil.
-    func updated(_ table: ChunkedTable, _ loadedChunks: inout LoadedChunks) -> StoredValue? {
-        let chunkCount =
-            table.type == .sortedSet ? table.byScore.chunks.count : table.byName.chunks.count
-        guard chunkCount < 2 else {
-            // A long batch with ascending scores fills one chunk, which every command would copy.
-            var table = table
-            table.byScore.split(
-                to: max(16 << 10, ChunkedTable.targetChunkSize(of: table.byScore.bytes)))
-            return StoredValue(.table(table), contentType, expiry: expiry)
+extension ChunkedTable {
+    /// Applies the staged changes and stores the table in `value`. With only one chunk left it
+    /// becomes an unchunked collection, and with none it becomes nil. If that chunk is not loaded,
+    /// `value` is unchanged.
+    mutating func commit(to value: inout StoredValue?, _ loadedChunks: inout LoadedChunks) {
+        guard (type == .sortedSet ? byScore.stagedCount : byName.stagedCount) < 2 else {
+            // Drop the second reference to the indexes to avoid a copy on write.
+            value?.bytes = []
+            commit()
+            value?.replace(with: .table(self))
+            return
         }
-        let text = table.reassembledText(&loadedChunks)
-        return text.isEmpty ? nil : StoredValue(text, table.type, expiry: expiry)
+        commit()
+        let text = reassembledText(&loadedChunks)
+        guard loadedChunks.missing.isEmpty else { return }
+        let chunks = value?.availableChunks ?? AvailableChunks()
+        value = text.isEmpty ? nil : StoredValue(text, type, expiry: value?.expiry)
+        value?.availableChunks = chunks
     }
 }

@@ -57,9 +57,7 @@ struct CollectionEditOverlay: Hashable, Sendable {
             let member = ScoredMember(element)
             let position =
                 isByScore
-                ? CollectionTextCodec.firstLine(in: text) {
-                    ScoredMember(CollectionTextCodec.element($0)) < member
-                } : text.count
+                ? CollectionTextCodec.firstLine(in: text, notBelow: member) : text.count
             splices.append((position, position, CollectionTextCodec.encode([element])))
         }
         for edit in edits.values {

@@ -24,6 +24,7 @@ enum CollectionTextCodec {
 
     static func encode(_ elements: [CollectionElement]) -> [UInt8] {
         var text: [UInt8] = []
+        text.reserveCapacity(elements.reduce(0) { $0 + $1.name.count + ($1.value?.count ?? 0) + 2 })
         for element in elements {
             append(element.name, to: &text)
             if element.value != nil || element.expiry != nil {
@@ -51,6 +52,22 @@ enum CollectionTextCodec {
             case backslash: text += [backslash, backslash]
             default: text.append(byte)
             }
+        }
+    }
+
+    /// Appends a tab and the decimal digits of a number that is not negative.
+    static func appendColumn(_ number: Int, to text: inout [UInt8]) {
+        text.append(tab)
+        let start = text.count
+        var rest = number
+        repeat {
+            text.append(UInt8(ascii: "0") + UInt8(rest % 10))
+            rest /= 10
+        } while rest > 0
+        var (low, high) = (start, text.count - 1)
+        while low < high {
+            text.swapAt(low, high)
+            (low, high) = (low + 1, high - 1)
         }
     }
 
@@ -159,7 +176,7 @@ extension AtomicCommand {
         case .edited(let lines)?: CollectionTextCodec.decode(lines.encoded)
         case .stream(let stream)?: CollectionTextCodec.decode(stream.text)
         case .table(let table)?: CollectionTextCodec.decode(table.text)
-        case nil: CollectionTextCodec.decode(value.bytes)
+        case .list?, nil: CollectionTextCodec.decode(value.bytes)
         }
     }
 

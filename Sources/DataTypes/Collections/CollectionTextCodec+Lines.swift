@@ -3,24 +3,14 @@ import GrepvineDistCore
 /// Searches in a collection's text without decoding it. Each element is exactly one line, because
 /// line feeds in the data are escaped.
 extension CollectionTextCodec {
-    private static let feeds: UInt64 = 0x0a0a_0a0a_0a0a_0a0a
-    private static let low: UInt64 = 0x7f7f_7f7f_7f7f_7f7f
-
-    /// Reads eight bytes at `offset` and returns a mask with the top bit set in each byte that is a
-    /// line feed.
-    @inline(__always)
-    private static func lineFeedMask(_ text: RawSpan, _ offset: Int) -> UInt64 {
-        let word = UInt64(littleEndian: text.loadUInt64(offset)) ^ feeds
-        return ~(((word & low) + low) | word | low)
-    }
-
     /// Returns the number of elements.
     static func count(_ lines: [UInt8]) -> Int {
         let text = unsafe lines.span.bytes
         var (count, index) = (0, 0)
-        while index + batchSize <= text.byteCount {
-            count += feeds(in: text, from: index)
-            index += batchSize
+        while index + 16 <= text.byteCount {
+            let length = min(batchSize, (text.byteCount - index) & ~15)
+            count += feeds(in: text, from: index, length: length)
+            index += length
         }
         while index < text.byteCount {
             count += text[index] == lineFeed ? 1 : 0
@@ -33,33 +23,25 @@ extension CollectionTextCodec {
     /// 255.
     private static let batchSize = 16 * 255
 
-    private static func feeds(in text: RawSpan, from start: Int) -> Int {
+    private static func feeds(in text: RawSpan, from start: Int, length: Int = batchSize) -> Int {
         let feed = SIMD16<UInt8>(repeating: lineFeed)
         let one = SIMD16<UInt8>(repeating: 1)
         var sums = SIMD16<UInt8>.zero
-        for index in stride(from: start, to: start + batchSize, by: 16) {
+        for index in stride(from: start, to: start + length, by: 16) {
             sums &+= SIMD16<UInt8>.zero.replacing(with: one, where: text.loadSIMD16(index) .== feed)
         }
         return Int(SIMD16<UInt16>(truncatingIfNeeded: sums).wrappedSum())
     }
 
-    /// Returns the offset of the next line feed, or the end of the text if there is none.
-    private static func feed(in text: RawSpan, from start: Int) -> Int {
-        var index = start
-        while index + 8 <= text.byteCount {
-            let found = lineFeedMask(text, index)
-            if found != 0 { return index + found.trailingZeroBitCount / 8 }
-            index += 8
-        }
-        while index < text.byteCount, text[index] != lineFeed { index += 1 }
-        return index
+    private static func lineFeedOffset(in lines: [UInt8], from start: Int) -> Int {
+        unsafe lines.span.bytes.lineFeedOffset(from: start)
     }
 
     /// Returns the byte range of each line, including its line feed.
     static func lineRanges(in lines: [UInt8]) -> some Sequence<Range<Int>> {
         sequence(state: 0) { (start: inout Int) -> Range<Int>? in
             guard start < lines.count else { return nil }
-            let line = start..<min(feed(in: unsafe lines.span.bytes, from: start) + 1, lines.count)
+            let line = start..<min(lineFeedOffset(in: lines, from: start) + 1, lines.count)
             start = line.upperBound
             return line
         }
@@ -70,7 +52,7 @@ extension CollectionTextCodec {
         let text = unsafe lines.span.bytes
         // Counting a whole batch would make iterating over short lines slow.
         if count == 1, start < text.byteCount {
-            return min(feed(in: text, from: start) + 1, text.byteCount)
+            return min(text.lineFeedOffset(from: start) + 1, text.byteCount)
         }
         var (end, remaining) = (start, count)
         while remaining > 0, end + batchSize <= text.byteCount {
@@ -112,10 +94,21 @@ extension CollectionTextCodec {
         while low < high {
             var start = (low + high) / 2
             while start > low, lines[start - 1] != lineFeed { start -= 1 }
-            let end = feed(in: unsafe lines.span.bytes, from: start)
+            let end = lineFeedOffset(in: lines, from: start)
             if isBefore(lines[start..<end]) { low = end + 1 } else { high = start }
         }
         return min(low, lines.count)
+    }
+
+    /// Returns the offset of the first line of a sorted set's text that is not below `member`.
+    static func firstLine(
+        in lines: [UInt8], from start: Int = 0, notBelow member: ScoredMember
+    ) -> Int {
+        firstLine(in: lines, from: start) { line in
+            let score = ScoredMember.score(ofLine: line)
+            return score == member.score
+                ? ScoredMember(element(line)) < member : score < member.score
+        }
     }
 
     static func element(_ line: ArraySlice<UInt8>) -> CollectionElement {
@@ -128,12 +121,14 @@ extension CollectionTextCodec {
         _ lines: [UInt8], byNames names: [[UInt8]]
     ) -> (named: [UInt8], others: [UInt8]) {
         var (named, others, start) = ([UInt8](), [UInt8](), 0)
+        others.reserveCapacity(lines.count)
         for line in lineRanges(of: names, in: lines) {
             others += lines[start..<line.lowerBound]
             named += lines[line]
             start = line.upperBound
         }
-        return (named, others + lines[start...])
+        others += lines[start...]
+        return (named, others)
     }
 
     /// The number of names above which one pass over all lines is faster than a search for each.
@@ -177,9 +172,9 @@ extension CollectionTextCodec {
         func line(at start: Int) -> Range<Int>? {
             let end = start + escaped.count
             guard end < text.byteCount, text[end] == tab || text[end] == lineFeed,
-                lines[start..<end].elementsEqual(escaped)
+                escaped.indices.allSatisfy({ lines[start + $0] == escaped[$0] })
             else { return nil }
-            return start..<min(feed(in: text, from: end) + 1, text.byteCount)
+            return start..<min(text.lineFeedOffset(from: end) + 1, text.byteCount)
         }
 
         if let first = line(at: 0) { return first }
@@ -197,8 +192,13 @@ extension CollectionTextCodec {
                 .& ((following .== tabs) .| (following .== feeds))
             let halves = unsafe unsafeBitCast(found, to: SIMD2<UInt64>.self)
             if halves.x | halves.y != 0 {
-                for lane in 0..<16 where found[lane] {
-                    if let line = line(at: index + lane + 1) { return line }
+                for half in 0..<2 {
+                    var lanes = UInt64(littleEndian: halves[half]) & 0x0101_0101_0101_0101
+                    while lanes != 0 {
+                        let lane = 8 * half + lanes.trailingZeroBitCount / 8
+                        if let line = line(at: index + lane + 1) { return line }
+                        lanes &= lanes - 1
+                    }
                 }
             }
             index += 16

@@ -13,12 +13,13 @@ extension AtomicCommand {
     /// If it needs chunks that are not loaded, they are listed in `StoredValue.missingChunks`,
     /// nothing else changes, and the reply must be ignored.
     func apply(toChunksOf value: inout StoredValue?, _ context: Context) -> CommandReply? {
-        guard let stored = value, stored.contentType.isChunked else { return nil }
-        if stored.contentType.isChunkedTable { return apply(toTable: &value, context) }
+        guard let type = value?.contentType, type.isChunked else { return nil }
+        if type.isChunkedTable { return apply(toTable: &value, context) }
         // Stream commands handle chunks themselves.
-        if stored.contentType == .chunkedStream { return nil }
+        if type == .chunkedStream { return nil }
         guard Self.listCommandNames.contains(name) else { return nil }
-        guard var list = ChunkedList(stored.bytes) else {
+        value?.parse()
+        guard var list = value.flatMap({ ChunkedList(of: $0) }) else {
             return .error("ERR the list is corrupt: its chunk index is invalid")
         }
         switch (name, arguments.count) {
@@ -30,12 +31,14 @@ extension AtomicCommand {
             do throws(CommandFailure) { try StoredValue.checkElements(in: lines, context) } catch {
                 return .error(error.text)
             }
+            // Drop the second reference to the list to avoid a copy on write.
+            value?.bytes = []
             if isAtHead {
                 list.head.insert(contentsOf: lines, at: 0)
             } else {
                 list.tail += lines
             }
-            value?.bytes = list.text
+            value?.replace(with: .list(list))
             return .count(list.count)
         case ("lpop", 1), ("rpop", 1): return pop(1, from: &list, in: &value, context)
         case ("lpop", 2...), ("rpop", 2...):
@@ -76,7 +79,7 @@ extension AtomicCommand {
         let needed = list.chunks(covering: count, atHead: atHead)
         let bytes = needed.dropLast().reduce(0) { $0 + $1.bytes }
         guard bytes <= ChunkedList.maxLoadSize else { return Self.loadLimitError(bytes) }
-        let loaded = value?.loadedChunks ?? [:]
+        let loaded = value?.availableChunks ?? AvailableChunks()
         let texts = needed.compactMap { $0.text(in: loaded) }
         guard texts.count == needed.count else {
             value?.missingChunks = needed.filter { $0.text(in: loaded) == nil }.map(\.name)
@@ -90,7 +93,7 @@ extension AtomicCommand {
         var end: StoredValue? = StoredValue(atHead ? list.head : list.tail, .list)
         let reply = apply(to: &end, context)
         if atHead { list.head = end?.bytes ?? [] } else { list.tail = end?.bytes ?? [] }
-        value?.bytes = list.text
+        list.store(in: &value)
         return reply
     }
 
@@ -108,7 +111,7 @@ extension AtomicCommand {
         ] {
             var remaining = list.dropChunks(dropped, atHead: atHead)
             if remaining > 0, let chunk = list.chunk(atHead: atHead) {
-                guard let text = chunk.text(in: value?.loadedChunks ?? [:]) else {
+                guard let text = chunk.text(in: value?.availableChunks ?? AvailableChunks()) else {
                     value?.missingChunks = [chunk.name]
                     return .null
                 }
@@ -141,13 +144,13 @@ extension AtomicCommand {
             }
             guard start < positions.upperBound else { return }
             bytes += length
-            text += lines() ?? []
+            if bytes <= ChunkedList.maxLoadSize { text += lines() ?? [] }
         }
 
         take(CollectionTextCodec.count(list.head), list.head.count) { list.head }
         for chunk in list.chunks {
             take(chunk.elements, chunk.bytes) {
-                let lines = chunk.text(in: value?.loadedChunks ?? [:])
+                let lines = chunk.text(in: value?.availableChunks ?? AvailableChunks())
                 if lines == nil { missingChunks.append(chunk.name) }
                 return lines
             }

@@ -7,7 +7,7 @@ extension AtomicCommand {
     func search(
         _ list: ChunkedList, in value: inout StoredValue?, _ context: Context
     ) -> CommandReply {
-        var parts = ListParts(list, loaded: value?.loadedChunks ?? [:])
+        var parts = ListParts(list, loaded: value?.availableChunks ?? AvailableChunks())
         do throws(CommandFailure) {
             let arguments = CommandArguments(arguments)
             let reply =
@@ -94,7 +94,7 @@ private struct ListParts {
 
     private let list: ChunkedList
     private let chunks: [ChunkedList.Chunk]
-    private let loaded: [[UInt8]: [UInt8]]
+    private let loaded: AvailableChunks
     /// The new text of each part that has changed.
     private var changes: [Int: [UInt8]] = [:]
 
@@ -102,7 +102,7 @@ private struct ListParts {
     /// every load, so the loads must grow for the total work to stay linear.
     private static let readAheadFactor = 4
 
-    init(_ list: ChunkedList, loaded: [[UInt8]: [UInt8]]) {
+    init(_ list: ChunkedList, loaded: AvailableChunks) {
         (self.list, self.loaded) = (list, loaded)
         (chunks, count) = (list.chunks, list.count)
     }

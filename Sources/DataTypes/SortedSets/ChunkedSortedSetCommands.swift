@@ -7,7 +7,6 @@ extension AtomicCommand {
         toSortedSet table: inout ChunkedTable, _ loadedChunks: inout LoadedChunks,
         _ context: Context
     ) -> CommandReply? {
-        let count = table.byScore.elements
         switch name {
         case "zscore", "zmscore", "zrem":
             return apply(
@@ -18,6 +17,7 @@ extension AtomicCommand {
         case "zrank" where arguments.count > 1, "zrevrank" where arguments.count > 1:
             return rank(in: &table, &loadedChunks, context)
         case "zpopmin", "zpopmax":
+            let count = table.byScore.elements
             let number = arguments.count > 1 ? Int64(decimal: arguments[1]) ?? 0 : 1
             let maxCount = min(count, max(0, Int(clamping: number)))
             return apply(
@@ -35,6 +35,7 @@ extension AtomicCommand {
             guard !options.contains("BYLEX"), !options.contains("LIMIT"), arguments.count > 2,
                 let first = Int64(decimal: arguments[1]), let last = Int64(decimal: arguments[2])
             else { return nil }
+            let count = table.byScore.elements
             let ranks = Self.clampedRange(first, last, of: count)
             return apply(
                 toRanks: isReversed
@@ -56,10 +57,7 @@ extension AtomicCommand {
         _ context: Context
     ) -> CommandReply {
         var old: [ScoredMember] = []
-        let byChunk = Dictionary(grouping: Set(names)) {
-            table.byName.index(of: NameHashSortKey($0))
-        }
-        for (index, names) in byChunk.sorted(by: { $0.key < $1.key }) {
+        for (index, names) in table.namesByChunk(names) {
             let text = table.byName.text(index, &loadedChunks)
             guard loadedChunks.missing.isEmpty else { continue }
             for line in CollectionTextCodec.lineRanges(of: names, in: text) {
@@ -87,9 +85,7 @@ extension AtomicCommand {
         let member = ScoredMember(CollectionTextCodec.element(named[line]))
         let index = table.byScore.index(of: member)
         let text = table.byScore.text(index, &loadedChunks)
-        let start = CollectionTextCodec.firstLine(in: text) {
-            ScoredMember(CollectionTextCodec.element($0)) < member
-        }
+        let start = CollectionTextCodec.firstLine(in: text, notBelow: member)
         let before =
             table.byScore.chunks[..<index].reduce(0) { $0 + $1.elements }
             + CollectionTextCodec.count(Array(text[..<start]))

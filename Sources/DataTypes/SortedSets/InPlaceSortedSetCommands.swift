@@ -67,11 +67,11 @@ extension AtomicCommand {
             let last = Self.scoreBound(arguments[isReversed ? 1 : 2])
         else { return nil }
         let start = CollectionTextCodec.firstLine(in: text) { line in
-            let score = ScoredMember(CollectionTextCodec.element(line)).score
+            let score = ScoredMember.score(ofLine: line)
             return score < first.value || !first.isInclusive && score == first.value
         }
         let end = CollectionTextCodec.firstLine(in: text, from: start) { line in
-            let score = ScoredMember(CollectionTextCodec.element(line)).score
+            let score = ScoredMember.score(ofLine: line)
             return score < last.value || last.isInclusive && score == last.value
         }
         return start..<end
@@ -120,9 +120,7 @@ extension AtomicCommand {
             let member = ScoredMember(member: pair.member, score: score)
             value?.edit { text in
                 if let line = old.line { text.removeSubrange(line) }
-                let position = CollectionTextCodec.firstLine(in: text) {
-                    ScoredMember(CollectionTextCodec.element($0)) < member
-                }
+                let position = CollectionTextCodec.firstLine(in: text, notBelow: member)
                 text.insert(contentsOf: CollectionTextCodec.encode([member.element]), at: position)
             }
         }

@@ -17,6 +17,13 @@ struct ScoredMember: Hashable, Sendable {
         self.init(member: element.name, score: AtomicCommand.parseDouble(element.value ?? []) ?? 0)
     }
 
+    /// Returns the score on a member's line, which has no line feed, without decoding the member.
+    static func score(ofLine line: ArraySlice<UInt8>) -> Double {
+        guard let tab = line.firstIndex(of: CollectionTextCodec.tab) else { return 0 }
+        let text = line[(tab + 1)...]
+        return Double(digits: text) ?? AtomicCommand.parseDouble(Array(text)) ?? 0
+    }
+
     /// Orders by score, then lexicographically by member.
     static func < (left: Self, right: Self) -> Bool {
         left.score != right.score

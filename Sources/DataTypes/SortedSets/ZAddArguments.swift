@@ -19,7 +19,7 @@ struct ZAddArguments {
         let parser = CommandArguments(arguments)
         let isZincrby = parser.name == "zincrby"
         var index = 1
-        while !isZincrby, index < arguments.count {
+        while !isZincrby, index < arguments.count, Double(digits: arguments[index][...]) == nil {
             let option = try parser.option(index)
             guard ["NX", "XX", "GT", "LT", "CH", "INCR"].contains(option) else { break }
             options.insert(option)
@@ -27,11 +27,11 @@ struct ZAddArguments {
         }
         isIncrement = isZincrby || options.contains("INCR")
         guard index < arguments.count, (arguments.count - index) % 2 == 0 else { throw .syntax }
-        if options.isSuperset(of: ["NX", "XX"]) {
+        if options.contains("NX"), options.contains("XX") {
             throw CommandFailure(
                 text: "ERR XX and NX options at the same time are not compatible")
         }
-        if options.intersection(["NX", "GT", "LT"]).count > 1 {
+        if options.count > 1, options.intersection(["NX", "GT", "LT"]).count > 1 {
             throw CommandFailure(
                 text: "ERR GT, LT, and/or NX options at the same time are not compatible")
         }

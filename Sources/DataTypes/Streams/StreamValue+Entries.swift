@@ -7,7 +7,7 @@ extension StreamValue {
     /// The loaded chunks by name. Chunks are immutable, so the cache is ignored when streams are
     /// compared or hashed.
     struct ChunkCache: Hashable, Sendable {
-        var known: [[UInt8]: [UInt8]] = [:]
+        var known = AvailableChunks()
 
         static func == (remaining: Self, right: Self) -> Bool { true }
 
@@ -224,7 +224,7 @@ extension StreamValue {
     /// Removes the trimmed entries from the first chunk if that chunk is being rewritten anyway.
     private mutating func dropTrimmedEntries() {
         guard trimmedInFirstChunk > 0, chunkIndex.isNew(0) else { return }
-        var loadedChunks = LoadedChunks([:])
+        var loadedChunks = LoadedChunks()
         let text = text(of: 0, &loadedChunks)
         chunkIndex.set(0, to: text)
         trimmedInFirstChunk = 0
@@ -257,10 +257,10 @@ extension StreamValue {
         }
         guard stream.chunkIndexes.contains(where: \.hasNewChunks) else { return nil }
         var new = ChunkedList.ChunkBuilder(of: key, version)
-        stream.chunkIndex.name { new.add($0, .chunk) }
+        stream.chunkIndex.name { new.add($0, .chunk, origin: $1) }
         // Grep does not search chunks of this type.
         for group in stream.groups.indices {
-            stream.groups[group].pending.chunkIndex.name { new.add($0, .chunkByName) }
+            stream.groups[group].pending.chunkIndex.name { new.add($0, .chunkByName, origin: $1) }
         }
         guard !new.hasFailed else { return nil }
         return ChunkedList.ChunkedWrite(

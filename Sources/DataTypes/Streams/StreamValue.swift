@@ -124,7 +124,7 @@ struct StreamValue: Hashable, Sendable {
         guard value.contentType.unchunked == .stream else { throw .wrongType }
         if case .stream(let stream)? = value.parsed {
             self = stream
-            loadedChunks.known = value.loadedChunks
+            loadedChunks.known = value.availableChunks
             return
         }
         var text = value.bytes
@@ -135,7 +135,7 @@ struct StreamValue: Hashable, Sendable {
         var pendingChunks: [ChunkIndex<StreamID>] = []
         if value.contentType == .chunkedStream {
             pendingChunks = try parseChunkIndexes(text, &start)
-            loadedChunks.known = value.loadedChunks
+            loadedChunks.known = value.availableChunks
         }
         while start < text.count, text[start] == UInt8(ascii: "@") {
             let end = CollectionTextCodec.end(ofFirst: 1, in: text, from: start)
@@ -201,9 +201,9 @@ struct StreamValue: Hashable, Sendable {
     func store(in value: inout StoredValue?) {
         let isNew = value == nil && isEmpty && groups.isEmpty && lastID == .lowest
         let type = hasChunks ? ContentType.chunkedStream : .stream
-        let loadedChunks = value?.loadedChunks ?? [:]
+        let chunks = value?.availableChunks ?? AvailableChunks()
         value = isNew ? nil : StoredValue(.stream(self), type, expiry: value?.expiry)
-        value?.loadedChunks = loadedChunks
+        value?.availableChunks = chunks
     }
 
     /// The ID of the newest entry that is not in a chunk, or nil if there is no such entry.

@@ -1,0 +1,71 @@
+import GrepvineDistCore
+
+/// The sort key that determines which chunk holds an element of a chunked collection.
+protocol ChunkSortKey: Comparable, Hashable, Sendable {
+    init(_ element: CollectionElement)
+    /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
+    init(encoded: ArraySlice<UInt8>)
+    /// The position as stored in the root record (the record under the collection's own key, which
+    /// lists its chunks). It contains no line feed.
+    var encoded: [UInt8] { get }
+    /// Returns a position with a short encoding that is above `previous` and not above this one.
+    func shortened(above previous: Self) -> Self
+    /// Returns whether this position is below an encoded one.
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool
+    /// Whether the lines of a chunk always have distinct positions in ascending order.
+    static var hasOrderedLines: Bool { get }
+}
+
+extension ChunkSortKey {
+    static var hasOrderedLines: Bool { false }
+
+    func shortened(above previous: Self) -> Self { self }
+
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }
+}
+
+/// A position given by the hash of an element's name. It is below 2^48, so every client can
+/// represent it as a SCAN cursor. The hash is part of the storage format and must not change.
+struct NameHashSortKey: ChunkSortKey {
+    let number: UInt64
+
+    init(number: UInt64) { self.number = number }
+
+    init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
+
+    init(_ element: CollectionElement) { self.init(element.name) }
+
+    init(encoded: ArraySlice<UInt8>) {
+        number = encoded.reduce(0) { $0 &* 10 &+ UInt64($1 &- 48) }
+    }
+
+    /// Parses a SCAN cursor. Returns nil if the argument is not a valid cursor.
+    init?(cursor argument: [UInt8]) {
+        guard (1...15).contains(argument.count), argument.allSatisfy({ (48...57).contains($0) })
+        else { return nil }
+        self.init(encoded: argument[...])
+    }
+
+    var encoded: [UInt8] { Array(String(number).utf8) }
+
+    static func < (left: Self, right: Self) -> Bool { left.number < right.number }
+}
+
+extension ScoredMember: ChunkSortKey {
+    init(encoded: ArraySlice<UInt8>) { self.init(CollectionTextCodec.element(encoded)) }
+
+    var encoded: [UInt8] { Array(CollectionTextCodec.encode([element]).dropLast()) }
+
+    func isBelow(encoded: ArraySlice<UInt8>) -> Bool {
+        let other = Self.score(ofLine: encoded)
+        return score == other ? self < Self(encoded: encoded) : score < other
+    }
+
+    /// Keeps only as much of the member as tells it from `previous`, so that large members do not
+    /// fill the root record.
+    func shortened(above previous: ScoredMember) -> ScoredMember {
+        guard score == previous.score else { return ScoredMember(member: [], score: score) }
+        let shared = zip(member, previous.member).prefix { $0 == $1 }.count
+        return ScoredMember(member: Array(member.prefix(shared + 1)), score: score)
+    }
+}
