@@ -44,9 +44,7 @@ package struct StoredValue: Sendable {
         /// It also restores the loaded chunks, which a script drops. The next command would
         /// otherwise report them as missing in every attempt.
         package mutating func collect(from value: inout StoredValue?) {
-            if let chunks = before?.availableChunks, chunks.local != nil || !chunks.loaded.isEmpty {
-                value?.availableChunks = chunks
-            }
+            if let loaded = before?.loadedChunks, !loaded.isEmpty { value?.loadedChunks = loaded }
             guard let more = value?.missingChunks, !more.isEmpty else { return }
             names += more
             value?.missingChunks = []

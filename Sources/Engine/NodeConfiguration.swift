@@ -191,9 +191,11 @@ public struct NodeConfiguration: Sendable {
 public struct NodeLimits: Sendable {
     /// Maximum size of one value in bytes. Default: 8 MiB.
     public var maxValueSize = 8 << 20
-    /// Target size in bytes of one chunk of a large collection. A list is chunked once it exceeds
+    /// Size in bytes of the largest chunks of a list. A list is chunked once it exceeds
     /// 2.5 times this size.
     package var chunkSize = 32 << 10
+    /// The size in bytes from which the result of an atomic command is sent as a delta.
+    package var minDeltaSize = 512
     /// Maximum memory for records and indexes in bytes; nil for no limit. Default: 1 GiB.
     public var maxMemory: Int? = 1 << 30
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.

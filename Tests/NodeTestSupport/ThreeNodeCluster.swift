@@ -13,6 +13,8 @@ final class ThreeNodeCluster {
     var isolated: Set<Int> = []
     /// A link whose frames are held in the sender's outbox.
     var delayed: (from: Int, to: Int)?
+    /// The size of all frames that have been delivered.
+    private(set) var bytesDelivered = 0
 
     private static let ids = (1...3).map { NodeID(high: UInt64($0), low: 1) }
 
@@ -77,6 +79,7 @@ final class ThreeNodeCluster {
         _ frames: [UInt8], from sender: NodeID, to test: TestNode
     ) -> [PeerMessageKind: Int] {
         var counts: [PeerMessageKind: Int] = [:]
+        bytesDelivered += frames.count
         frames.withUnsafeBytes { bytes in
             var rest = bytes
             while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {

@@ -44,6 +44,7 @@ struct FrontendSeedTests {
             #expect(report.coverage["Redis \(name)"] != nil, "\(name)")
         }
         #expect(report.coverage.keys.count { $0.hasPrefix("add to a chunked") } >= 2)
+        #expect(report.coverage["write sent as a delta"] != nil)
     }
 
     @Test("changes of expiry beside writers lose no element of a collection")

@@ -1,24 +1,26 @@
+package import GrepvineDistCore
+
 /// A reader of the chunks in the proposer's own store. A command that finds its chunks there runs
 /// once, instead of being run again after each load (design decision 0091).
 ///
-/// `@unchecked Sendable`: only the thread that called `open` uses the reader, and only until that
-/// call returns.
+/// `@unchecked Sendable`: a reader belongs to one Paxos round, which runs on the node's thread.
 package final class LocalChunkReader: @unchecked Sendable {
     /// The total size of the chunks read so far, in bytes.
     package private(set) var bytesRead = 0
     private var read: (([UInt8]) -> [UInt8]?)?
     private var texts: [[UInt8]: [UInt8]] = [:]
 
-    /// Calls `body` with a reader that gets chunks by name from `read`. Afterwards the reader finds
-    /// no chunk.
-    package static func open(
-        _ read: ([UInt8]) -> [UInt8]?, _ body: (LocalChunkReader) -> Void
-    ) {
+    package init() {}
+
+    /// Runs a command that gets chunks by name from `read`. Afterwards the reader finds only the
+    /// chunks that it has read.
+    package func reading(
+        _ read: ([UInt8]) -> [UInt8]?, during command: () -> CommandReply
+    ) -> CommandReply {
         withoutActuallyEscaping(read) { read in
-            let reader = LocalChunkReader()
-            reader.read = read
-            body(reader)
-            (reader.read, reader.texts) = (nil, [:])
+            self.read = read
+            defer { self.read = nil }
+            return command()
         }
     }
 

@@ -14,7 +14,7 @@ struct PaxosRoundChunkState {
     /// Number of chunk writes in flight.
     var outstanding = 0
     /// New chunks whose writes have not started. One starts whenever another finishes.
-    var unsent: [Record] = []
+    var unsent: [(chunk: Record, base: Key)] = []
     /// The collection's main record, which is written after its new chunks.
     var mainRecord: Record?
     /// Names of the chunks that the new main record no longer references.
@@ -126,9 +126,15 @@ extension AtomicCommandCoordinator {
         _ value: StoredValue?, replacing old: StoredValue?, on key: Key, under ballot: Version,
         _ context: inout NodeContext
     ) {
-        var records = context.records(of: key, value, under: ballot)
-        let mainRecord = records.removeLast()
-        queues[key]?.round?.chunks.dropped = mainRecord.chunksDropped(from: old)
+        let split = context.split(value, of: key, under: ballot)
+        let mainRecord = Record(key, split?.value ?? value, ballot)
+        let dropped = mainRecord.chunksDropped(from: old)
+        queues[key]?.round?.chunks.dropped = dropped
+        // A chunk of unknown origin replaces a dropped one, or has elements of the main record.
+        var records = (split?.chunks ?? []).map { chunk in
+            let base = (chunk.origin ?? dropped.first).map { InternalKey.chunk($0, of: key) }
+            return (chunk: Record(chunk, ballot), base: base ?? key)
+        }
         let admission = queues[key]?.round?.admission ?? .ordinary
         guard !records.isEmpty else {
             return context.write(
@@ -138,8 +144,8 @@ extension AtomicCommandCoordinator {
         queues[key]?.round?.chunks.mainRecord = mainRecord
         // Chunks that do not fit into a peer's output buffer would be dropped.
         var (space, count) = (context.limits.maxPeerOutputBytes / 4, 0)
-        while space >= 0, let chunk = records.popLast() {
-            context.write(chunk, for: .chunk(chunk.key, ballot), admission: admission)
+        while space >= 0, let (chunk, base) = records.popLast() {
+            context.write(chunk, for: .chunk(chunk.key, ballot), admission: admission, base: base)
             (space, count) = (space - chunk.key.bytes.count - chunk.value.count, count + 1)
         }
         queues[key]?.round?.chunks.outstanding = count
@@ -158,9 +164,10 @@ extension AtomicCommandCoordinator {
             queues[collection]?.round?.chunks.failure = failure
             queues[collection]?.round?.chunks.unsent = []
         }
-        if let next = queues[collection]?.round?.chunks.unsent.popLast() {
+        if let (next, base) = queues[collection]?.round?.chunks.unsent.popLast() {
             let admission = queues[collection]?.round?.admission ?? .ordinary
-            return context.write(next, for: .chunk(next.key, ballot), admission: admission)
+            return context.write(
+                next, for: .chunk(next.key, ballot), admission: admission, base: base)
         }
         queues[collection]?.round?.chunks.outstanding -= 1
         guard let round = queues[collection]?.round, round.chunks.outstanding == 0,
@@ -187,20 +194,53 @@ extension AtomicCommandCoordinator {
     }
 }
 
+extension AtomicCommand {
+    /// Applies one command of a round, which reads the chunks that it needs from the local store.
+    ///
+    /// - Parameter reader: The round's reader, which is created for the first chunked value.
+    func apply(
+        to value: inout StoredValue?, of key: Key, _ context: Context,
+        _ reader: inout LocalChunkReader?, _ store: borrowing RecordStore
+    ) -> CommandReply {
+        guard value?.contentType.isChunked == true else { return apply(inBatchTo: &value, context) }
+        let chunks = reader ?? LocalChunkReader()
+        reader = chunks
+        value?.localChunks = chunks
+        return chunks.reading { name in
+            // A spilled chunk is left to `loadChunks`, which verifies it.
+            guard let chunk = store.find(InternalKey.chunk(name, of: key)), !chunk.isTombstone,
+                !chunk.isStub, chunk.contentType.isChunk
+            else { return nil }
+            return Array(chunk.value)
+        } during: {
+            apply(inBatchTo: &value, context)
+        }
+    }
+}
+
 extension NodeContext {
     /// Returns the records that store `value`: any new chunks, followed by the key's main record.
     func records(of key: Key, _ value: StoredValue?, under ballot: Version) -> [Record] {
-        let split = value.flatMap {
+        let split = split(value, of: key, under: ballot)
+        return (split?.chunks ?? []).map { Record($0, ballot) }
+            + [Record(key, split?.value ?? value, ballot)]
+    }
+
+    fileprivate func split(_ value: StoredValue?, of key: Key, under ballot: Version)
+        -> ChunkedList.ChunkedWrite?
+    {
+        value.flatMap {
             ChunkedList.splitIntoChunks($0, of: key, under: ballot, size: limits.chunkSize)
         }
-        guard let split else { return [Record(key, value, ballot)] }
-        return split.chunks.map {
-            Record(key: $0.key, version: ballot, contentType: $0.contentType, value: $0.text)
-        } + [Record(key, split.value, ballot)]
     }
 }
 
 extension Record {
+    fileprivate init(_ chunk: ChunkedList.NewChunk, _ ballot: Version) {
+        self.init(
+            key: chunk.key, version: ballot, contentType: chunk.contentType, value: chunk.text)
+    }
+
     /// Returns the names of the chunks that `old` lists and that this record, which replaces it,
     /// does not.
     func chunksDropped(from old: StoredValue?) -> [[UInt8]] {

@@ -129,6 +129,7 @@ extension AtomicCommandCoordinator {
         ).on(key)
         let before = value
         var missingChunks = StoredValue.MissingChunkCollector(value)
+        var localChunks: LocalChunkReader?
         value?.prepare(forCommands: batch.count)
         var (replies, replySize): ([CommandReply], Int) = ([], 0)
         // A round writes even if its changes cancel out, because only a write lets the replicas
@@ -157,12 +158,14 @@ extension AtomicCommandCoordinator {
                 replies.append(
                     command.runScript(on: key, value: &value, commandContext, &context, &replica))
             } else {
-                replies.append(command.apply(inBatchTo: &value, commandContext))
+                replies.append(
+                    command.apply(to: &value, of: key, commandContext, &localChunks, replica.store))
             }
             missingChunks.collect(from: &value)
             // The round's version becomes this command's ETag, so no other change may follow.
             if command.hasPrecondition, replies.last != .null { break }
         }
+        if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
         guard !missingChunks.rollBackIfNeeded(&value) else { return (replies, false) }
         // WATCH pairs this reply with the round's version, so both must describe the final value.
         // The commands of a batch are concurrent, so any of them may be ordered last.
@@ -305,7 +308,7 @@ extension AtomicCommandCoordinator {
         guard let round = queues[key]?.round else { return }
         queues[key]?.round = nil
         if !round.chunks.loaded.isEmpty {
-            queues[key]?.chunkBytesLoaded = round.chunks.loaded.values.reduce(0) { $0 + $1.count }
+            queues[key]?.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
         }
         queues[key]?.waiting.insert(contentsOf: round.batch, at: 0)
         ready.append(key)

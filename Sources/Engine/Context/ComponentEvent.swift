@@ -99,10 +99,11 @@ extension NodeContext {
     ///   - isSingleRecord: Whether the record is valid without any other record being written.
     ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
     ///   - reservedOn: The nodes on which a transaction has reserved the memory for the record.
+    ///   - base: The key of the record that this one was derived from, if not its own key.
     mutating func write(
         _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
         replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
-        level: Consistency = .quorum, reservedOn: [NodeID] = []
+        level: Consistency = .quorum, reservedOn: [NodeID] = [], base: Key? = nil
     ) {
         let partition = Partition(of: record.key)
         let owners = topology?.owners(of: partition) ?? []
@@ -117,6 +118,6 @@ extension NodeContext {
                     coordinator: coordinator, record: record.encoded(), partition: partition,
                     purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
                     startedAt: now.instant, ballot: record.version, forwardedReplies: replies,
-                    admission: admission, reservedOn: reservedOn)))
+                    admission: admission, reservedOn: reservedOn, deltaBase: base ?? record.key)))
     }
 }

@@ -144,15 +144,17 @@ struct WritePath: ~Copyable {
         guard let write = generalPath[id] else { return }
         let owners =
             write.withheldFrom.isEmpty ? owners : owners.filter { !write.withheldFrom.contains($0) }
-        var body: (bytes: [UInt8], admission: WriteAdmission?) = ([], nil)
+        var frames = WriteFrames(write, isFirst: isFirst, context, replica)
         var replies: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != context.id {
-            let admission = write.admission(on: owner)
-            if body.admission != admission { body = (write.messageBody(admission), admission) }
+            let (kind, body) = frames.frame(for: owner, context)
             // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
             let isSent =
                 !(isFirst && !context.isReachable(owner))
-                && context.send(.write, id, body.bytes, to: owner, deadline: write.deadline)
+                && context.send(kind, id, body, to: owner, deadline: write.deadline)
+            if kind == .writeDelta {
+                _ = generalPath.update(id) { $0.deltaRecipients.append(owner) }
+            }
             // A failed retransmission proves nothing, because an earlier copy may have arrived.
             if !isSent, isFirst { replies.append((owner, .unreachable)) }
         }

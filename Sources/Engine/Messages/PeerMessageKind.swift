@@ -100,6 +100,9 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case statusReply = 111
     /// Announces an unfinished job, and the keys that were rewritten unchanged while it runs.
     case jobNotice = 112
+    /// A write whose value is a difference from an earlier record, and the request for all of it.
+    case writeDelta = 120
+    case deltaBaseMissing = 121
 }
 
 extension PeerMessageKind {
@@ -170,6 +173,8 @@ extension PeerMessageKind {
         case .statusQuery: StatusQueryMessage.self
         case .statusReply: StatusReplyMessage.self
         case .jobNotice: JobNotice.self
+        case .writeDelta: WriteDeltaMessage.self
+        case .deltaBaseMissing: DeltaBaseMissingMessage.self
         }
     }
 
@@ -180,7 +185,7 @@ extension PeerMessageKind {
         case .writeBatch, .writeBatchReply, .versionBatch, .readBatch, .versionBatchReply,
             .readBatchReply:
             true
-        case .write, .writeReply, .read, .readReply: true
+        case .write, .writeDelta, .writeReply, .read, .readReply: true
         default: false
         }
     }

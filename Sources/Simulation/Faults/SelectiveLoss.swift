@@ -22,8 +22,8 @@ struct SelectiveLoss {
     func drops(_ frame: PeerMessageKind, from source: Int, to target: Int) -> Bool {
         switch kind {
         case .incomingWrites:
-            target == machine && [.write, .writeBatch, .fetchReply].contains(frame)
-        case .outgoingWrites: source == machine && frame == .write
+            target == machine && [.write, .writeDelta, .writeBatch, .fetchReply].contains(frame)
+        case .outgoingWrites: source == machine && [.write, .writeDelta].contains(frame)
         case .topologies: target == machine && frame == .topology
         }
     }

@@ -273,6 +273,7 @@ package struct SimulationPlan: Sendable {
         // Large collections are stored in chunks. A tiny chunk size makes most of the workload's
         // collections use that format.
         configuration.limits.chunkSize = 64
+        configuration.limits.minDeltaSize = 0
         configuration.repair.interval = .seconds(1)
         configuration.repair.gracePeriod = .milliseconds(200)
         configuration.repair.scrubInterval = .seconds(10)

@@ -150,9 +150,14 @@ extension Simulator {
         let decoder = FrameDecoder(limit: FrameHeader.maxFrameSize)
         var rest = bytes
         while !rest.isEmpty {
-            guard case .frame(_, _, let length) = decoder.decode(rest) else {
+            guard case .frame(let header, _, let length) = decoder.decode(rest) else {
                 violations.append("a node's outbox contains an invalid frame")
                 return
+            }
+            switch PeerMessageKind(rawValue: header.kind) {
+            case .writeDelta: count("write sent as a delta")
+            case .deltaBaseMissing: count("delta without its base")
+            default: break
             }
             send(Array(rest[..<(rest.startIndex + length)]))
             rest = UnsafeRawBufferPointer(rebasing: rest[(rest.startIndex + length)...])
@@ -162,7 +167,7 @@ extension Simulator {
     private func isWrite(_ frame: [UInt8]) -> Bool {
         frame.withUnsafeBytes { bytes in
             guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
-            return [PeerMessageKind.write, .writeBatch].contains(
+            return [PeerMessageKind.write, .writeDelta, .writeBatch].contains(
                 PeerMessageKind(rawValue: header.kind))
         }
     }
