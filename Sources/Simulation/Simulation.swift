@@ -98,6 +98,7 @@ extension Simulator {
         // The workload continues briefly while the cluster heals.
         run(until: now + Self.second)
         areClientsEnabled = false
+        for machine in machines { checkPrefixLookup(on: machine) }
         run(until: now + 3 * Self.second)
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }

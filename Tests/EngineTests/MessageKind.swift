@@ -330,6 +330,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 KeyspaceQueryMessage(.page(cursor: 1 << 54, limit: 10), allowsStale: true)
                     .encoded(),
             ]
+                + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([])].compactMap(\.self).map {
+                    KeyspaceQueryMessage(.prefixed(cursor: 7, limit: 10, kind: nil, $0, partitions))
+                        .encoded()
+                }
         ) { KeyspaceQueryMessage(decoding: $0)?.encoded() },
         MessageKind(
             name: "keysPage",

@@ -26,6 +26,15 @@ package enum RedisGlob {
         return p == pattern.endIndex
     }
 
+    /// Returns the bytes with which every text that matches the pattern begins.
+    package static func literalPrefix(of pattern: [UInt8]) -> [UInt8] {
+        var (rest, prefix) = (pattern[...], [UInt8]())
+        while let byte = rest.popFirst(), !"*?[".utf8.contains(byte) {
+            prefix.append(byte == UInt8(ascii: "\\") ? rest.popFirst() ?? byte : byte)
+        }
+        return prefix
+    }
+
     /// Returns the index after the pattern token at `p` if that token matches `byte`, otherwise
     /// nil.
     private static func matchToken(_ pattern: ArraySlice<UInt8>, _ p: Int, _ byte: UInt8) -> Int? {

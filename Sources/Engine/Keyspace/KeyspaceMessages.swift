@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 
 /// The result of a keyspace query: a count of live keys (DBSIZE) or a page of keys (SCAN).
@@ -17,7 +18,7 @@ package struct KeyspaceQueryResult: Hashable, Sendable {
     package static let rejected = KeyspaceQueryResult(count: .max)
 }
 
-/// Requests the number of live keys in a set of partitions, or a page of one partition's keys.
+/// Requests the number of live keys in a set of partitions, or a page of their keys.
 struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.keys
 
@@ -26,6 +27,17 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         /// Lists about `limit` keys from `cursor`, which also identifies the partition. `kind`
         /// filters by value type.
         case page(cursor: UInt64, limit: UInt32, kind: UInt8? = nil)
+        /// Lists about `limit` keys with the prefixes, in those partitions, from `cursor`. The
+        /// reply's cursor is 0 if no key is left. Requires protocol version 8.
+        case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes, PartitionSet)
+
+        /// The partitions that the receiver must be able to serve.
+        var partitions: [Partition] {
+            switch self {
+            case .count(let partitions), .prefixed(_, _, _, _, let partitions): partitions.elements
+            case .page(let cursor, _, _): [KeyHash(bits: cursor).partition]
+            }
+        }
     }
 
     var query: Query
@@ -52,6 +64,13 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             body.write(cursor)
             body.write(limit)
             if let kind { body.write(kind) }
+        case .prefixed(let cursor, let limit, let kind, let prefixes, let partitions):
+            body.write(2 | flag)
+            body.write(cursor)
+            body.write(limit)
+            partitions.write(to: &body)
+            body.write(uint16Prefixed: prefixes.encoded)
+            if let kind { body.write(kind) }
         }
         return body.bytes
     }
@@ -69,6 +88,14 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
                 return nil
             }
             query = .page(cursor: cursor, limit: limit, kind: reader.readUInt8())
+        case 2:
+            guard let cursor = reader.readUInt64(), let limit = reader.readUInt32(),
+                let partitions = PartitionSet(reading: &reader),
+                let encoded = reader.readUInt16Prefixed(),
+                let prefixes = KeyPrefixes(encoded: Array(encoded))
+            else { return nil }
+            query = .prefixed(
+                cursor: cursor, limit: limit, kind: reader.readUInt8(), prefixes, partitions)
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
-import GrepvineStorage
+package import GrepvineStorage
 
 /// Coordinates DBSIZE and SCAN across the cluster.
 package struct KeyspaceQueryCoordinator {
@@ -9,9 +9,14 @@ package struct KeyspaceQueryCoordinator {
         let request: RequestID
         /// Nodes that have not replied yet.
         var waiting: [NodeID]
-        /// The partition being scanned; nil for a count.
+        /// The last partition that the page may cover; nil for a count.
         var partition: Partition?
+        /// The first key hash that an owner has left for the next page, in that owner's order; nil
+        /// if the page is complete up to the end of `partition`.
+        var end: (hash: UInt64, owner: NodeID)?
         var page = KeyspaceQueryResult()
+        /// Whether the page's keys may come from several owners, or lie beyond `end`.
+        var needsMerge = false
         /// The client's SCAN arguments; nil for a count.
         var scanRequest: ScanRequest?
         var attempt: RetryState
@@ -20,6 +25,11 @@ package struct KeyspaceQueryCoordinator {
         /// The epoch of an owner that has declined and was ahead of this node. The query restarts
         /// when the node has adopted it.
         var awaitedEpoch: UInt64?
+
+        /// Ends the page at a key hash, unless it already ends earlier.
+        mutating func endPage(at hash: UInt64, of owner: NodeID) {
+            if hash < end?.hash ?? .max { end = (hash, owner) }
+        }
     }
 
     /// The arguments of a SCAN.
@@ -30,6 +40,8 @@ package struct KeyspaceQueryCoordinator {
         var limit: Int
         /// The type of value that the keys must have; nil for any.
         var kind: UInt8?
+        /// The prefixes of the wanted keys; nil for all keys. The page may still contain others.
+        var prefixes: KeyPrefixes?
         /// Whether the scan also covers the partitions of which this node was recently the master.
         var coversMoved: Bool
         /// Whether the page ends with its first partition, even if it is not full.
@@ -78,7 +90,7 @@ package struct KeyspaceQueryCoordinator {
 extension KeyspaceQueryCoordinator {
     /// Chooses the owner to query for a partition: this node if possible, otherwise the first
     /// reachable owner not yet ruled out.
-    private func chooseOwner(
+    func chooseOwner(
         for partition: Partition, _ attempt: RetryState, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> NodeID? {
@@ -105,7 +117,7 @@ extension KeyspaceQueryCoordinator {
     /// combine the results.
     ///
     /// - Parameter orMoved: Whether to include a partition of which it was recently the master.
-    private func isInScope(
+    func isInScope(
         _ partition: Partition, orMoved: Bool = false, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> Bool {
@@ -141,10 +153,10 @@ extension KeyspaceQueryCoordinator {
         for peer in assignments.keys.sorted() where peer != context.id {
             sendQuery(peer, .count(assignments[peer]!), for: &query, id, &context)
         }
-        wait(for: query, id, &context)
+        wait(for: query, id, &context, replica)
     }
 
-    private func sendQuery(
+    func sendQuery(
         _ peer: NodeID, _ keysQuery: KeyspaceQueryMessage.Query, for query: inout Query,
         _ id: UInt64,
         _ context: inout NodeContext
@@ -166,13 +178,19 @@ extension KeyspaceQueryCoordinator {
     ///
     /// - Parameter coversMoved: Whether the client accepts keys that another master also returns.
     package mutating func scan(
-        from cursor: UInt64, limit: Int, kind: UInt8? = nil, coversMoved: Bool = false,
+        from cursor: UInt64, limit: Int, kind: UInt8? = nil, prefixes: KeyPrefixes? = nil,
+        coversMoved: Bool = false,
         isSinglePartition: Bool = false, _ request: RequestID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
+        // A node of protocol version 7 lists all keys of one partition at a time.
+        let appliesPrefixes =
+            prefixes != nil
+            && context.topology?.members.allSatisfy { context.supportsRebalancing($0.id) } == true
         scan(
             ScanRequest(
-                cursor: cursor, limit: limit, kind: kind, coversMoved: coversMoved,
+                cursor: cursor, limit: limit, kind: kind,
+                prefixes: appliesPrefixes ? prefixes : nil, coversMoved: coversMoved,
                 isSinglePartition: isSinglePartition),
             request,
             RetryState(deadline: context.operationDeadline), &context, replica)
@@ -209,8 +227,10 @@ extension KeyspaceQueryCoordinator {
         }
         let start = issuer == nil ? ScanCursor.start(of: partition) : cursor.hash
         let id = context.nextID()
-        if source == context.id {
-            query.page = keys(from: start, scanRequest, attempt, context, replica)
+        if let prefixes = scanRequest.prefixes {
+            listByPrefix(prefixes, from: start, on: source, for: &query, id, &context, replica)
+        } else if source == context.id {
+            listLocally(from: start, scanRequest, for: &query, &context, replica)
         } else {
             query.partition = partition
             let limit = UInt32(scanRequest.limit)
@@ -218,7 +238,7 @@ extension KeyspaceQueryCoordinator {
                 source, .page(cursor: start, limit: limit, kind: scanRequest.kind), for: &query, id,
                 &context)
         }
-        wait(for: query, id, &context)
+        wait(for: query, id, &context, replica)
     }
 
     package func randomNumber(_ context: inout NodeContext) -> UInt64 {
@@ -245,8 +265,7 @@ extension KeyspaceQueryCoordinator {
         _ replica: borrowing LocalReplica
     ) -> NodeID? {
         context.topology?.establishedOwners(of: cursor.partition).first { owner in
-            let epoch =
-                owner == context.id ? context.bootEpoch : context.gossip.member(owner)?.bootEpoch
+            let epoch = bootEpoch(of: owner, context)
             return context.isReachable(owner)
                 && epoch.map { ScanCursor.orderID(of: owner, since: $0) } == cursor.orderID
                 && !attempt.stale.contains(owner) && !attempt.unresponsive.contains(owner)
@@ -286,9 +305,12 @@ extension KeyspaceQueryCoordinator {
             .number
     }
 
-    private mutating func wait(for query: Query, _ id: UInt64, _ context: inout NodeContext) {
+    private mutating func wait(
+        for query: Query, _ id: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
         if query.waiting.isEmpty {
-            context.effects.append(.keys(query.page, query.request))
+            finish(query, &context, replica)
         } else {
             pending[id] = query
             // An owner normally replies within milliseconds, so try another replica after the retry
@@ -306,31 +328,24 @@ extension KeyspaceQueryCoordinator {
 
     /// Scans local partitions from `start` until the page is full or the next partition must be
     /// scanned on another node.
-    private func keys(
-        from start: UInt64, _ scanRequest: ScanRequest, _ attempt: RetryState,
-        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) -> KeyspaceQueryResult {
-        var page = KeyspaceQueryResult()
+    private func listLocally(
+        from start: UInt64, _ scanRequest: ScanRequest, for query: inout Query,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        var page = LocalKeyPage(
+            limit: scanRequest.limit, kind: scanRequest.kind, at: context.now.wall)
         var partition = KeyHash(bits: start).partition
-        var resumeHash = addKeys(
-            from: start, in: partition, limit: scanRequest.limit, kind: scanRequest.kind, to: &page,
-            context,
-            replica)
-        while resumeHash == nil, !scanRequest.isSinglePartition,
-            page.keys.count < scanRequest.limit,
+        var resumeHash = page.scan(from: start, of: replica.store)
+        while resumeHash == nil, !scanRequest.isSinglePartition, !page.isFull,
             let next = firstInScope(from: Int(partition.number) + 1, scanRequest, context, replica),
-            chooseOwner(for: next, attempt, context, replica) == context.id
+            chooseOwner(for: next, query.attempt, context, replica) == context.id
         {
             partition = next
-            resumeHash = addKeys(
-                from: ScanCursor.start(of: next), in: next, limit: scanRequest.limit,
-                kind: scanRequest.kind,
-                to: &page, context, replica)
+            resumeHash = page.scan(from: ScanCursor.start(of: next), of: replica.store)
         }
-        page.cursor =
-            resumeHash.map { ScanCursor($0, of: context.id, since: context.bootEpoch).number }
-            ?? cursor(after: partition, scanRequest, context, replica)
-        return page
+        (query.page.keys, query.partition) = (page.keys, partition)
+        if let resumeHash { query.endPage(at: resumeHash, of: context.id) }
+        context.metrics.listedRecords += UInt64(page.visited)
     }
 
     mutating func onKeysReply(
@@ -345,24 +360,9 @@ extension KeyspaceQueryCoordinator {
         query.waiting.removeAll { $0 == peer }
         query.page.count += page.count
         query.page.keys += page.keys
-        if let partition = query.partition, let scanRequest = query.scanRequest {
-            query.page.cursor = cursor(
-                page.cursor, in: partition, of: peer, scanRequest, context, replica)
-        }
-        pending[id] = query
-        if query.waiting.isEmpty { finish(id, &context) }
-    }
-
-    /// Converts the key hash at which a peer's scan stopped into a SCAN cursor for the client.
-    private func cursor(
-        _ hash: UInt64, in partition: Partition, of peer: NodeID, _ scanRequest: ScanRequest,
-        _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
-    ) -> UInt64 {
-        guard hash != 0, KeyHash(bits: hash).partition == partition,
-            let epoch = context.gossip.member(peer)?.bootEpoch
-        else { return cursor(after: partition, scanRequest, context, replica) }
-        return ScanCursor(hash, of: peer, since: epoch).number
+        if page.cursor != 0 { query.endPage(at: page.cursor, of: peer) }
+        pending[id] = query.waiting.isEmpty ? nil : query
+        if query.waiting.isEmpty { finish(query, &context, replica) }
     }
 
     /// Restarts a query with its updated retry state, so that other owners are chosen.
@@ -405,8 +405,26 @@ extension KeyspaceQueryCoordinator {
             to: query.request)
     }
 
-    private mutating func finish(_ id: UInt64, _ context: inout NodeContext) {
-        guard let query = pending.removeValue(forKey: id) else { return }
-        context.effects.append(.keys(query.page, query.request))
+    /// Replies to the client, with the cursor at which the next page starts.
+    private func finish(
+        _ query: Query, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        var page = query.page
+        if let scanRequest = query.scanRequest, let last = query.partition {
+            if query.needsMerge { page.keys = query.mergedKeys }
+            if let (hash, owner) = query.end, KeyHash(bits: hash).partition <= last {
+                let partition = KeyHash(bits: hash).partition
+                let issuer = hash == ScanCursor.start(of: partition) ? context.id : owner
+                page.cursor =
+                    ScanCursor(hash, of: issuer, since: bootEpoch(of: issuer, context) ?? 0).number
+            } else {
+                page.cursor = cursor(after: last, scanRequest, context, replica)
+            }
+        }
+        context.effects.append(.keys(page, query.request))
+    }
+
+    private func bootEpoch(of node: NodeID, _ context: borrowing NodeContext) -> UInt64? {
+        node == context.id ? context.bootEpoch : context.gossip.member(node)?.bootEpoch
     }
 }

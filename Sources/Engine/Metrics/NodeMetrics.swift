@@ -58,6 +58,8 @@ package struct NodeMetrics: Sendable {
     package var requests: UInt64 = 0
     package var hits: UInt64 = 0
     package var misses: UInt64 = 0
+    /// Records whose keys were read for KEYS, SCAN and similar commands.
+    package var listedRecords: UInt64 = 0
     package var writes: UInt64 = 0
     package var writeFailures: UInt64 = 0
     package var readFailures: UInt64 = 0
@@ -161,6 +163,11 @@ extension PrometheusRenderer {
             "Plain key reads (such as GET) through this node that found no value. Hash, list and "
                 + "set commands are not counted.",
             metrics.misses)
+        report.counter(
+            "listing_records_total",
+            "Stored records whose keys this node read for KEYS, SCAN and similar commands, "
+                + "including those that did not match.",
+            metrics.listedRecords)
         report.counter(
             "writes_total",
             "Successful plain writes (SET, DEL) coordinated by this node. A write that the Swift "

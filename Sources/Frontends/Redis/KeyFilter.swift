@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 
 /// Selects the keys that SCAN and KEYS return, by Redis glob pattern (`*`, `?`, `[…]`, `\`), type
 /// and database.
@@ -13,6 +14,18 @@ struct KeyFilter {
     var isForScript = false
     /// The keys that the client may see; nil for all keys.
     var scope: KeyScope?
+
+    /// The prefixes of all stored keys that can pass the filter; nil if no prefix restricts them.
+    var prefixes: KeyPrefixes? {
+        let start = DatabaseKeyPrefix.prefix(database ?? 0)
+        let literal = RedisGlob.literalPrefix(of: pattern ?? [])
+        guard let scope, let database else { return KeyPrefixes([start + literal]) }
+        let permitted = scope.entries.filter { $0.databases.contains(database: database) }
+            .map { RedisGlob.literalPrefix(of: $0.pattern.glob) }
+            .filter { $0.starts(with: literal) || literal.starts(with: $0) }
+            .map { start + ($0.count > literal.count ? $0 : literal) }
+        return KeyPrefixes(permitted) ?? KeyPrefixes([start + literal])
+    }
 
     /// Returns the name to report for a stored key, or nil if the key is out of scope, is in
     /// another database or does not match the pattern.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineStorage
 
 /// The parameters of a cluster-wide key scan for KEYS, SCAN, RANDOMKEY or DBSIZE.
 struct KeyScan {
@@ -40,6 +41,7 @@ struct KeyCollector {
     private static let maxBytesPerPage = 1 << 20
 
     let filter: KeyFilter
+    let prefixes: KeyPrefixes?
     let goal: Goal
     /// The scan has wrapped around to the beginning.
     private var hasWrapped = false
@@ -50,6 +52,7 @@ struct KeyCollector {
 
     init(_ filter: KeyFilter, goal: Goal = .allKeys) {
         self.filter = filter
+        prefixes = filter.prefixes
         self.goal = goal
     }
 

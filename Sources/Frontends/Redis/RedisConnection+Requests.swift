@@ -170,7 +170,8 @@ extension RedisConnection {
         }
         node.keyspaceQueries.scan(
             from: keyScan.cursor, limit: keyScan.limit, kind: keyScan.filter.kind,
-            coversMoved: true, request, &node.context, node.replica)
+            prefixes: keyScan.filter.prefixes, coversMoved: true, request, &node.context,
+            node.replica)
     }
 
     private func requestPage(
@@ -180,7 +181,8 @@ extension RedisConnection {
         keyCollectors[request.number] = collector
         node.keyspaceQueries.scan(
             from: cursor, limit: limit, kind: collector.filter.kind,
-            coversMoved: collector.isScopedPage, isSinglePartition: collector.isScopedPage, request,
+            prefixes: collector.prefixes, coversMoved: collector.isScopedPage,
+            isSinglePartition: collector.isScopedPage, request,
             &node.context, node.replica)
     }
 
@@ -226,13 +228,11 @@ extension RedisConnection {
         let isAllDatabases = pattern == Array(TransactionContext.otherDatabasesPattern.utf8)
         let database = DatabaseKeyPrefix.number(of: pattern)
         let unprefixed = DatabaseKeyPrefix.name(of: pattern, in: database)
-        keyCollectors[number] = KeyCollector(
+        let collector = KeyCollector(
             KeyFilter(
                 pattern: unprefixed ?? pattern,
                 database: isAllDatabases || unprefixed == nil ? nil : database, isForScript: true))
-        node.keyspaceQueries.scan(
-            from: 0, limit: KeyScan.keysPerPage, RequestID(session: id, number: number),
-            &node.context, node.replica)
+        requestPage(for: collector, from: 0, RequestID(session: id, number: number), &node)
     }
 
     /// Resubmits request `number` if its response asks for it, as when a single-key script accesses

@@ -120,6 +120,7 @@ extension Simulator {
         guard boot == machines[index].boot, machines[index].process != nil else { return }
         let report = task.run(in: indexWorkspace)
         drive(index) { $0.handle(.indexed(report), at: $1) }
+        checkPrefixLookup(on: machines[index])
     }
 
     func search(_ index: Int, boot: Int) {
