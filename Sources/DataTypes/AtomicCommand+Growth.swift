@@ -19,15 +19,28 @@ extension AtomicCommand {
         "xdel", "xtrim", "xack", reservedSystemWriteName,
     ]
 
-    package var growth: Growth {
+    /// The growth of each command that has a definition and may write.
+    private static let writeGrowths = Dictionary(
+        uniqueKeysWithValues: commands.filter(\.isWrite).map {
+            ($0.name, AtomicCommand($0.name).derivedGrowth)
+        })
+
+    /// Whether the command has a definition and may write. A batch or a script has none.
+    package var isWriteCommand: Bool { Self.writeGrowths[name] != nil }
+
+    package var growth: Growth { Self.writeGrowths[name] ?? derivedGrowth }
+
+    private var derivedGrowth: Growth {
         guard let commands = batchedCommands else {
             if isNoOp || Self.removalNames.contains(name) || !mayWrite { return .never }
             // HEXPIRE and its variants delete fields if the time is in the past.
             return isScript || name.hasPrefix("hexpire") || name.hasPrefix("hpexpire")
                 ? .unknown : .possible
         }
-        let growths = Set(commands.map(\.growth))
-        return growths.count > 1 ? .unknown : growths.first ?? .never
+        guard let first = commands.first else { return .never }
+        let growth = first.growth
+        return commands.allSatisfy { $0.name == first.name || $0.growth == growth }
+            ? growth : .unknown
     }
 
     /// The commands of a batch (`init(batching:if:)`); nil for any other command.

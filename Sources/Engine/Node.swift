@@ -26,7 +26,7 @@ package struct Node: ~Copyable {
     /// Serves Swift clients that contact the owners of a key directly.
     let directClientHandler = DirectClientHandler()
     /// Runs atomic commands, scripts and transactions with Paxos (rules C1–C5).
-    var atomicCommands = AtomicCommandCoordinator()
+    var atomicCommands: AtomicCommandCoordinator
     /// Coordinates batches of documents.
     var ingest = IngestQueue()
     /// Coordinates FLUSHALL.
@@ -135,6 +135,7 @@ package struct Node: ~Copyable {
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
         started = now.instant
         writes = WritePath(firstID: firstID)
+        atomicCommands = AtomicCommandCoordinator(seed: firstID)
         reads = ReadPath(firstID: firstID, now: now.instant)
         handoff = HintedHandoff(seed: firstID)
         antiEntropy = AntiEntropy(
@@ -207,7 +208,9 @@ package struct Node: ~Copyable {
 
     /// Ends a batch of requests and starts the atomic commands and large reads that were held back.
     package mutating func endBatch() {
-        let hasBatched = isBatching || !atomicCommands.ready.isEmpty || canStartWaitingRead
+        let hasBatched =
+            isBatching || atomicCommands.queues.hasReady || context.replies.order.hasReady
+            || canStartWaitingRead
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
     }
@@ -219,16 +222,13 @@ package struct Node: ~Copyable {
         repeat {
             if !replica.promises.freed.isEmpty { resumeDeferredReads() }
             if atomicCommands.transactionQueue.hasReady { startQueuedTransactions() }
-            while let key = atomicCommands.ready.popLast() {
-                atomicCommands.startRound(on: key, &context, &replica)
-                dispatchEvents()
-            }
+            while atomicCommands.queues.hasReady { startRounds() }
             if replica.store.hasChangedCollections {
                 atomicCommands.checkChangedCollections(&context, &replica)
             }
             if context.replies.order.hasReady { startQueuedRequests() }
             if canStartWaitingRead { startWaitingRead() }
-        } while !atomicCommands.ready.isEmpty || context.replies.order.hasReady
+        } while atomicCommands.queues.hasReady || context.replies.order.hasReady
             || canStartWaitingRead
             || !replica.promises.freed.isEmpty
             || atomicCommands.transactionQueue.hasReady
@@ -281,10 +281,10 @@ package struct Node: ~Copyable {
             reporter.broadcastIfChanged(&context, replica)
         case .message(let message, let envelope): message.deliver(envelope, to: &self)
         case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
-        case .read(let order):
-            reads.read(
-                order.key, level: .quorum, atLeast: order.atLeast, ballot: order.ballot,
-                purpose: order.purpose, deadline: order.deadline, &context, &replica)
+        case .read(let request): reads.read(request, &context, &replica)
+        case .localCopyConfirmed(let key):
+            atomicCommands.confirmLocalCopy(of: key, &context, &replica)
+        case .accept(let request): writes.write(request, &context, &replica)
         case .write(let write): writes.write(write, &context, &replica)
         case .mutate(let mutation, let level, let purpose, let deadline):
             writes.write(
@@ -315,7 +315,7 @@ package struct Node: ~Copyable {
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
         next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
-        next = min(next, nextJobStep)
+        next = min(next, min(nextJobStep, atomicCommands.forwarded.nextCheck))
         next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
         next = min(next, min(recovery.moves.resumeAt, nextRebalanceStep))
         return min(
@@ -341,6 +341,7 @@ package struct Node: ~Copyable {
             dispatch(deadline)
             dispatchEvents()
         }
+        checkForwardedCommands()
         advanceIngest()
         reads.hedgeIfDue(&context, &replica)
         clockSync.pollPeers(&context, &replica)
@@ -374,6 +375,7 @@ package struct Node: ~Copyable {
             antiEntropy.catchUp(&context, &replica)
             writes.releaseSpareCapacity()
             reads.releaseSpareCapacity()
+            atomicCommands.queues.releaseSpareCapacity()
             context.replies.order.releaseSpareCapacity()
             context.replies.budget.forgetSizes()
             expireDeferredReads()
@@ -403,8 +405,6 @@ package struct Node: ~Copyable {
         case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
         case .atomicCommandRetry(let key): atomicCommands.endBackoff(key)
         case .transactionRetry(let id): atomicCommands.resumeTransaction(id, &context, &replica)
-        case .forwardedCommand(let number):
-            atomicCommands.handleForwardTimer(number, &context, &replica)
         case .pubSub(let number): pubSub.finish(number, &context)
         case .flush(let number): flushes.handleTimeout(number, &context, &replica)
         case .pull(let id): recovery.handlePullTimeout(id, &context, &replica)

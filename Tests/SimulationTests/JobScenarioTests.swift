@@ -104,11 +104,11 @@ private final class JobScenario {
     func crashWorkerDuringPaxos() throws -> Int {
         func isPreparing(_ machine: SimulatedMachine) -> Bool {
             guard let process = machine.process else { return false }
-            return process.node.atomicCommands.queues.contains { key, queue in
-                guard let round = queue.round, round.ballot != nil, round.replies.isEmpty,
+            return process.node.atomicCommands.queues.all.contains { queue in
+                guard let round = queue.round, round.ballot != nil, round.localCopy != nil,
                     case .client = round.batch[0].requester
                 else { return false }
-                return key.bytes.starts(with: "doc".utf8)
+                return queue.key.bytes.starts(with: "doc".utf8)
             }
         }
         try wait("a worker prepares") { simulator.machines.contains(where: isPreparing) }

@@ -22,7 +22,10 @@ extension AtomicCommand {
         self.init(words.map { Array($0.utf8) } + (value.map { [$0] } ?? []))
     }
 
-    package var isForSystemRecord: Bool { arguments.first?.starts(with: "system.".utf8) == true }
+    package var isForSystemRecord: Bool {
+        name == Self.systemReadName || name == Self.systemWriteName
+            || name == Self.reservedSystemWriteName
+    }
 
     static let systemHandlers: [(String, Handler)] = [
         (systemReadName, systemReadHandler), (systemWriteName, systemWriteHandler),

@@ -13,6 +13,8 @@ extension AtomicCommand {
     /// The command with which WATCH learns a key's version and whether the key has a value.
     package static let watch = AtomicCommand("exists")
 
+    package var isWatch: Bool { arguments.count == 1 && name == "exists" }
+
     /// Runs several commands on one key atomically. The first argument is a precondition: empty for
     /// none, `-` if the key must not exist, the expected version, or a `VersionPrecondition`. Each
     /// command follows, preceded by its argument count. The reply is null if the condition fails.

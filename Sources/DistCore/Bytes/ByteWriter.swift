@@ -8,6 +8,9 @@ package struct ByteWriter: Sendable {
         bytes.reserveCapacity(capacity)
     }
 
+    /// Empties the buffer and keeps its storage.
+    package mutating func removeAll() { bytes.removeAll(keepingCapacity: true) }
+
     package mutating func write(_ number: UInt8) { bytes.append(number) }
 
     package mutating func write(_ number: UInt16) {
@@ -18,6 +21,13 @@ package struct ByteWriter: Sendable {
     package mutating func write(_ number: UInt32) { append(number.littleEndian) }
 
     package mutating func write(_ number: UInt64) { append(number.littleEndian) }
+
+    /// Writes two numbers with one append.
+    package mutating func write(_ first: UInt64, _ second: UInt64) {
+        unsafe withUnsafeBytes(of: (first.littleEndian, second.littleEndian)) {
+            unsafe bytes.append(contentsOf: $0)
+        }
+    }
 
     package mutating func write(raw blob: [UInt8]) { bytes.append(contentsOf: blob) }
 

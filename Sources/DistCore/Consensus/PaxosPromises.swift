@@ -11,6 +11,7 @@ package struct PaxosPromises: Sendable {
     /// The promise on one key.
     private struct Promise {
         let key: Key
+        let hash: KeyHash
         var ballot: Version
         let grantedAt: Instant
         /// When the promise was granted, or last reported by `overdue` as held for too long.
@@ -37,7 +38,9 @@ package struct PaxosPromises: Sendable {
     /// `overdue` leaves 100 ms between two scans for each multiple of this number of promises.
     private static let promisesPerScanPause = 10_000
 
-    private var table: [KeyHash: Promise] = [:]
+    private var index = SlotIndex()
+    /// The promises, by their slot in `index`.
+    private var slots: [Promise?] = []
     /// The highest ballot ever promised, per hash bucket of keys.
     private var highestBallots: [HybridTimestamp] = []
     /// The keys whose promise has ended, for prepares that wait. The caller removes the entries.
@@ -48,23 +51,29 @@ package struct PaxosPromises: Sendable {
 
     package init() {}
 
-    package var isEmpty: Bool { table.isEmpty }
+    package var isEmpty: Bool { index.count == 0 }
 
-    package var count: Int { table.count }
+    package var count: Int { index.count }
+
+    private var promises: some Sequence<Promise> { slots.lazy.compactMap { $0 } }
 
     /// All open promises, ordered by key and then by ascending ballot.
     package var all: [(key: Key, ballot: Version, transaction: CommitRecord.ID?)] {
-        table.values.sorted { $0.key < $1.key }.flatMap { promise in
+        promises.sorted { $0.key < $1.key }.flatMap { promise in
             promise.preempted.map { (promise.key, $0, nil) }
                 + [(promise.key, promise.ballot, promise.transaction)]
         }
     }
 
     /// The ballot promised for the key, if any. Writes with a lower version are rejected.
-    package func ballot(of hash: KeyHash) -> Version? { table[hash]?.ballot }
+    package func ballot(of hash: KeyHash) -> Version? {
+        index.slot(of: hash.bits).flatMap { slots[$0]?.ballot }
+    }
 
     /// The transaction that holds the key's promise, if any.
-    package func transaction(of hash: KeyHash) -> CommitRecord.ID? { table[hash]?.transaction }
+    package func transaction(of hash: KeyHash) -> CommitRecord.ID? {
+        index.slot(of: hash.bits).flatMap { slots[$0]?.transaction }
+    }
 
     /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
     /// so a promise on another key can make the result false.
@@ -90,21 +99,13 @@ package struct PaxosPromises: Sendable {
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID? = nil,
         now: Instant
     ) -> Bool {
-        var promise = Promise(
-            key: key, ballot: ballot, grantedAt: now, lastReported: now, transaction: transaction)
-        if let index = table.index(forKey: hash) {
-            guard table.values[index].ballot <= ballot else { return false }
-            if table.values[index].ballot < ballot {
-                guard table.values[index].transaction == nil else { return false }
-                promise.preempted = table.values[index].preemptedAfterTakeover
-                table.values[index] = promise
-                recordHighest(ballot, of: hash)
-            }
-            return true
+        if let slot = index.slot(of: hash.bits), let held = slots[slot]?.ballot {
+            guard held < ballot else { return held == ballot }
+            guard slots[slot]?.transaction == nil else { return false }
+        } else if count >= Self.maxPromises {
+            return false
         }
-        guard table.count < Self.maxPromises else { return false }
-        table[hash] = promise
-        recordHighest(ballot, of: hash)
+        restore(ballot, key, hash, for: transaction, now: now)
         return true
     }
 
@@ -113,18 +114,20 @@ package struct PaxosPromises: Sendable {
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID?,
         now: Instant
     ) {
-        table[hash] = Promise(
-            key: key, ballot: ballot, grantedAt: now, lastReported: now, transaction: transaction,
-            preempted: table[hash]?.preemptedAfterTakeover ?? [])
+        let slot = index.slot(of: hash.bits) ?? index.insert(hash.bits)
+        if slot == slots.count { slots.append(nil) }
+        slots[slot] = Promise(
+            key: key, hash: hash, ballot: ballot, grantedAt: now, lastReported: now,
+            transaction: transaction, preempted: slots[slot]?.preemptedAfterTakeover ?? [])
         recordHighest(ballot, of: hash)
     }
 
     /// Detaches a transaction that can no longer commit from its promises. Higher ballots can then
     /// preempt them, and `overdue` reports them for cleanup at once.
     package mutating func clearIntents(of transaction: CommitRecord.ID) {
-        for index in table.values.indices where table.values[index].transaction == transaction {
-            table.values[index].transaction = nil
-            table.values[index].lastReported = .start
+        for slot in slots.indices where slots[slot]?.transaction == transaction {
+            slots[slot]?.transaction = nil
+            slots[slot]?.lastReported = .start
         }
     }
 
@@ -133,8 +136,8 @@ package struct PaxosPromises: Sendable {
     package func hasUnresolvedTransaction(
         _ partition: Partition, after earliest: Instant, before latest: Instant
     ) -> Bool {
-        !table.isEmpty
-            && table.values.contains {
+        !isEmpty
+            && promises.contains {
                 $0.transaction != nil && $0.grantedAt > earliest && $0.grantedAt < latest
                     && Partition(of: $0.key) == partition
             }
@@ -142,15 +145,15 @@ package struct PaxosPromises: Sendable {
 
     /// Whether a proposer with a ballot up to `limit` may still write in the partition.
     package func hasPromise(in partition: Partition, upTo limit: HybridTimestamp) -> Bool {
-        table.contains { hash, promise in
-            hash.partition == partition
-                && (promise.preempted.first ?? promise.ballot).clock <= limit
-        }
+        !isEmpty
+            && promises.contains {
+                $0.hash.partition == partition && ($0.preempted.first ?? $0.ballot).clock <= limit
+            }
     }
 
     /// Ends all promises in partitions that the replica no longer owns.
     package mutating func endAll(in partitions: PartitionSet) {
-        for hash in table.keys.filter({ partitions.contains($0.partition) }).sorted() {
+        for hash in promises.map(\.hash).filter({ partitions.contains($0.partition) }).sorted() {
             remove(hash)
         }
     }
@@ -158,17 +161,17 @@ package struct PaxosPromises: Sendable {
     /// The lowest ballot held by a transaction: a lower bound on the versions that open
     /// transactions may still write.
     package var lowestTransactionBallot: HybridTimestamp? {
-        table.values.lazy.filter { $0.transaction != nil }.map(\.ballot.clock).min()
+        promises.lazy.filter { $0.transaction != nil }.map(\.ballot.clock).min()
     }
 
     /// Ends the key's promises for `ballot` and all lower ballots, after that ballot's proposer has
     /// written.
     package mutating func end(upTo ballot: Version, of hash: KeyHash) {
-        guard let promise = table[hash] else { return }
-        if promise.ballot <= ballot {
+        guard let slot = index.slot(of: hash.bits), let held = slots[slot]?.ballot else { return }
+        if held <= ballot {
             remove(hash)
-        } else if !promise.preempted.isEmpty {
-            table[hash]?.preempted.removeAll { $0 <= ballot }
+        } else {
+            slots[slot]?.preempted.removeAll { $0 <= ballot }
         }
     }
 
@@ -176,8 +179,9 @@ package struct PaxosPromises: Sendable {
     /// is below the ballot that last lost the key's promise, that ballot's proposer has not read
     /// the write and must no longer write.
     package mutating func recordReadRepair(_ version: Version, of hash: KeyHash) {
-        if let earlier = table[hash]?.preempted.last, version < earlier {
-            table[hash]?.isInvalidated = true
+        guard let slot = index.slot(of: hash.bits) else { return }
+        if let earlier = slots[slot]?.preempted.last, version < earlier {
+            slots[slot]?.isInvalidated = true
         }
     }
 
@@ -185,15 +189,15 @@ package struct PaxosPromises: Sendable {
     /// that it last preempted, if any. If that ballot's proposer has missed a write, the promise is
     /// marked overdue instead, so an owner soon ends it by rewriting the key's current value.
     package mutating func release(_ ballot: Version, of hash: KeyHash) {
-        guard let promise = table[hash] else { return }
+        guard let slot = index.slot(of: hash.bits), let promise = slots[slot] else { return }
         if promise.ballot != ballot {
-            if !promise.preempted.isEmpty { table[hash]?.preempted.removeAll { $0 == ballot } }
+            if !promise.preempted.isEmpty { slots[slot]?.preempted.removeAll { $0 == ballot } }
         } else if promise.isInvalidated, !promise.preempted.isEmpty {
-            table[hash]?.lastReported = .start
+            slots[slot]?.lastReported = .start
         } else if let earlier = promise.preempted.last {
-            table[hash]?.ballot = earlier
-            table[hash]?.preempted.removeLast()
-            table[hash]?.transaction = nil
+            slots[slot]?.ballot = earlier
+            slots[slot]?.preempted.removeLast()
+            slots[slot]?.transaction = nil
             freed.append(hash)
         } else {
             remove(hash)
@@ -202,14 +206,16 @@ package struct PaxosPromises: Sendable {
 
     /// Ends all promises up to the limit of a FLUSHALL. The flush rejects those writes anyway.
     package mutating func endAll(upTo limit: HybridTimestamp) {
-        let ended = table.filter { $0.value.ballot.clock <= limit }
-        for (hash, _) in ended.sorted(by: { $0.value.key < $1.value.key }) { remove(hash) }
+        let ended = promises.filter { $0.ballot.clock <= limit }
+        for promise in ended.sorted(by: { $0.key < $1.key }) { remove(promise.hash) }
     }
 
     private mutating func remove(_ hash: KeyHash) {
-        table[hash] = nil
+        guard let slot = index.slot(of: hash.bits) else { return }
+        index.remove(hash.bits, slot: slot)
+        slots[slot] = nil
         freed.append(hash)
-        if table.isEmpty, table.capacity > 512 { table = [:] }
+        if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
 
     /// Returns the keys (ascending) and the transactions whose promises were granted or last
@@ -220,29 +226,25 @@ package struct PaxosPromises: Sendable {
     package mutating func overdue(
         since time: Instant, now: Instant
     ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
-        guard table.count < Self.promisesPerScanPause || nextScan <= now else { return ([], []) }
-        nextScan = now + .milliseconds(100) * (table.count / Self.promisesPerScanPause)
-        var abandoned: [(since: Instant, hash: KeyHash)] = []
+        guard count < Self.promisesPerScanPause || nextScan <= now else { return ([], []) }
+        nextScan = now + .milliseconds(100) * (count / Self.promisesPerScanPause)
+        var abandoned: [(since: Instant, hash: KeyHash, slot: Int)] = []
         var transactions: Set<CommitRecord.ID> = []
-        // An iterator or `indices` holds a reference, so the first change would copy the table.
-        var index = table.startIndex
-        while index != table.endIndex {
-            let since = table.values[index].lastReported
-            if since <= time {
-                if let transaction = table.values[index].transaction {
-                    transactions.insert(transaction)
-                    table.values[index].lastReported = now
-                } else {
-                    abandoned.append((since, table.keys[index]))
-                }
+        for slot in slots.indices {
+            guard let since = slots[slot]?.lastReported, since <= time, let promise = slots[slot]
+            else { continue }
+            if let transaction = promise.transaction {
+                transactions.insert(transaction)
+                slots[slot]?.lastReported = now
+            } else {
+                abandoned.append((since, promise.hash, slot))
             }
-            table.formIndex(after: &index)
         }
         abandoned.sort { ($0.since, $0.hash) < ($1.since, $1.hash) }
         var keys: [Key] = []
-        for (_, hash) in abandoned.prefix(Self.maxOverdueKeys) {
-            table[hash]?.lastReported = now
-            if let key = table[hash]?.key { keys.append(key) }
+        for (_, _, slot) in abandoned.prefix(Self.maxOverdueKeys) {
+            slots[slot]?.lastReported = now
+            if let key = slots[slot]?.key { keys.append(key) }
         }
         return (keys.sorted(), transactions.sorted { $0.ballot < $1.ballot })
     }

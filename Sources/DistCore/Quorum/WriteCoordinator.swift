@@ -54,10 +54,12 @@ package struct WriteCoordinator: Sendable {
     /// Takes over a write that is already in flight, which `holders` have accepted and no replica
     /// has rejected. It was not sent to the `unreachable` owners.
     package init(
-        owners: [NodeID], level: Consistency, version: Version, holders: [NodeID],
-        unreachable: [NodeID] = [], deferredLocal: NodeID?, isFinished: Bool
+        owners: [NodeID], level: Consistency, version: Version,
+        versionSource: VersionSource = .localClock, holders: [NodeID], unreachable: [NodeID] = [],
+        deferredLocal: NodeID?, isFinished: Bool
     ) {
         self.init(owners: owners, level: level, version: version, deferredLocal: deferredLocal)
+        self.versionSource = versionSource
         for index in owners.indices where unreachable.contains(owners[index]) {
             replies[index] = .unreachable
         }

@@ -6,10 +6,15 @@
 package struct AtomicCommand: Hashable, Sendable {
     /// The lowercase command name, followed by its arguments.
     package let arguments: [[UInt8]]
+    /// The first argument as text; empty for `noOp`.
+    package let name: String
 
-    package init(_ arguments: [[UInt8]]) { self.arguments = arguments }
+    package init(_ arguments: [[UInt8]]) {
+        self.arguments = arguments
+        name = arguments.isEmpty ? "" : String(decoding: arguments[0], as: UTF8.self)
+    }
 
-    package init(_ arguments: String...) { self.arguments = arguments.map { Array($0.utf8) } }
+    package init(_ arguments: String...) { self.init(arguments.map { Array($0.utf8) }) }
 
     /// A command that rewrites the key unchanged and replies with its value. It releases the Paxos
     /// promises held for an abandoned command.
@@ -23,12 +28,10 @@ package struct AtomicCommand: Hashable, Sendable {
     }
 
     /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.
-    package var isScript: Bool { arguments.count > 1 && arguments[0].elementsEqual("eval".utf8) }
+    package var isScript: Bool { arguments.count > 1 && name == "eval" }
 
     /// The total size of the name and arguments in bytes.
     package var size: Int { arguments.reduce(0) { $0 + $1.count } }
-
-    package var name: String { arguments.first.map { String(decoding: $0, as: UTF8.self) } ?? "" }
 }
 
 extension AtomicCommand {
@@ -58,8 +61,12 @@ extension AtomicCommand {
             case .meets(let precondition): precondition.text
             }
         var arguments = [Array("together".utf8), Array(text.utf8)]
+        arguments.reserveCapacity(commands.reduce(2) { $0 + 1 + $1.arguments.count })
+        var count = (number: -1, text: [UInt8]())
         for command in commands {
-            arguments.append(Array(String(command.arguments.count).utf8))
+            let number = command.arguments.count
+            if number != count.number { count = (number, Array(String(number).utf8)) }
+            arguments.append(count.text)
             arguments += command.arguments
         }
         self.init(arguments)

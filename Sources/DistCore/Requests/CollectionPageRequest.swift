@@ -27,7 +27,7 @@ package struct CollectionPageRequest: Hashable, Sendable {
     package let maxBytes: Int
 
     /// The command name. The leading space prevents a collision with Redis command names.
-    fileprivate static let name = Array(" reassemble".utf8)
+    fileprivate static var name: String { " reassemble" }
 
     package init(root: Root?, cursor: Int, maxBytes: Int) {
         self.root = root
@@ -52,7 +52,7 @@ package struct CollectionPageRequest: Hashable, Sendable {
     package var command: AtomicCommand {
         let rootArguments = root.map { [[$0.contentType.rawValue], $0.bytes] } ?? []
         return AtomicCommand(
-            [Self.name, Array("\(cursor)".utf8), Array("\(maxBytes)".utf8)] + rootArguments)
+            [Self.name, "\(cursor)", "\(maxBytes)"].map { Array($0.utf8) } + rootArguments)
     }
 
     private static func number(_ digits: [UInt8]) -> Int? {
@@ -61,5 +61,5 @@ package struct CollectionPageRequest: Hashable, Sendable {
 }
 
 extension AtomicCommand {
-    package var isCollectionRead: Bool { arguments.first == CollectionPageRequest.name }
+    package var isCollectionRead: Bool { name == CollectionPageRequest.name }
 }

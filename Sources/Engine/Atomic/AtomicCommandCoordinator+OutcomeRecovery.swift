@@ -164,7 +164,7 @@ extension AtomicCommandCoordinator {
         _ requestID: UInt64, _ response: [UInt8], _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard let response = response.withUnsafeBytes({ try? Response(decoding: $0) }) else {
+        guard let response = response.withUnsafeBytes(CompactReply.response(decoding:)) else {
             return finishAsUnknown(requestID, &context, &replica)
         }
         guard let pending = removeForwarded(requestID) else { return }
@@ -201,7 +201,7 @@ extension AtomicCommandCoordinator {
 
     /// Removes and returns a forwarded command, ending any outcome recovery for it.
     mutating func removeForwarded(_ requestID: UInt64) -> ForwardedCommand? {
-        guard let pending = forwarded.removeValue(forKey: requestID) else { return nil }
+        guard let pending = forwarded.remove(requestID) else { return nil }
         if let id = pending.recovery?.id { outcomeQueries[id] = nil }
         return pending
     }

@@ -23,8 +23,7 @@ extension AtomicCommandCoordinator {
             return sendReply(queued.requester, .failure(Self.tooManyCommands), &context, &replica)
         }
         count += 1
-        queues[key, default: CommandQueue()].waiting.append(queued)
-        ready.append(key)
+        queues.append(queued, on: key, replica.store)
     }
 
     /// Routes the outcome of a read to the round, transaction or outcome recovery that requested
@@ -62,160 +61,104 @@ extension AtomicCommandCoordinator {
         }
     }
 
-    /// Starts the next Paxos round for a key, unless a round is in flight or the queue is backing
+    /// Starts the next Paxos round of a queue, unless a round is in flight or the queue is backing
     /// off. A round that finishes immediately marks the queue as ready again, so the node drains a
     /// long queue in a loop, without recursion.
+    ///
+    /// - Returns: The round's read, which must start before the local replica changes.
     mutating func startRound(
-        on key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard let queue = queues[key], queue.round == nil, !queue.isBackingOff else { return }
-        let next = queue.nextBatch(isShortOfSpace: replica.store.isShortOfSpace)
-        queues[key]?.waiting.removeFirst(next.count)
-        var batch: [QueuedCommand] = []
-        for queued in next {
-            if queued.deadline <= context.now.instant {
-                sendReply(queued.requester, .failure(Self.queueTimeout), &context, &replica)
-            } else if queued.isMisrouted(on: key, context) {
-                sendReply(queued.requester, .failure(.misrouted(context.epoch)), &context, &replica)
-            } else if !queued.isRevoked(replica) {
-                batch.append(queued)
-            }
+        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> QuorumReadRequest? {
+        guard queue.round == nil, !queue.isBackingOff else { return nil }
+        let size = queue.nextBatchSize(isShortOfSpace: replica.store.isShortOfSpace)
+        let round = queue.beginRound(of: size)
+        dropStaleCommands(of: round, on: queue.key, &context, &replica)
+        guard !round.batch.isEmpty else {
+            queue.endRound()
+            queues.advance(queue)
+            return nil
         }
-        count -= next.count - batch.count
-        guard !batch.isEmpty else {
-            if queues[key]?.waiting.isEmpty ?? true { queues[key] = nil } else { ready.append(key) }
-            return
+        if predictsWrite(queue, round, &context, &replica) || queue.needsPromise {
+            round.ballot = context.clock.nextBallot(at: context.now.wall)
         }
-        let needsPromise = queue.needsPromise || predictsWrite(key, by: batch, &context, &replica)
-        let round = CommandQueue.Round(
-            batch: batch,
-            ballot: needsPromise ? context.clock.nextBallot(at: context.now.wall) : nil)
-        queues[key]?.round = round
-        reportLargeRound(on: key, &context)
-        context.read(key, under: round.ballot, for: .atomic, until: round.deadline)
+        reportLargeRound(of: queue, &context)
+        return QuorumReadRequest(
+            key: queue.key, ballot: round.ballot, purpose: .atomic, atLeast: .zero,
+            deadline: round.deadline, localVersion: round.localCopy?.storedVersion)
     }
 
-    /// Maximum size in bytes of a value on which `predictsWrite` does a dry run. Evaluating
-    /// commands twice costs too much for larger values.
-    private static let maxDryRunSize = 4 << 10
-    /// Maximum size in bytes of a command of which `predictsWrite` does a dry run.
-    private static let maxDryRunCommandSize = 64 << 10
-
-    /// Predicts from the local copy whether the batch will change the key, and so needs a promise.
-    /// A wrong prediction costs one round trip.
-    private mutating func predictsWrite(
-        _ key: Key, by batch: [QueuedCommand], _ context: inout NodeContext,
+    /// Removes the commands that have timed out, were misrouted or are revoked from a new round.
+    private mutating func dropStaleCommands(
+        of round: CommandQueue.Round, on key: Key, _ context: inout NodeContext,
         _ replica: inout LocalReplica
-    ) -> Bool {
-        // A script gets no dry run, so that it runs only once.
-        if batch.contains(where: { $0.command.isNoOp || $0.command.isScript }) { return true }
-        guard batch.contains(where: \.command.mayWrite) else { return false }
-        let partition = Partition(of: key)
-        guard replica.state(of: partition, context).countsForQuorum else { return true }
-        if replica.valueLength(of: key, partition) > Self.maxDryRunSize { return true }
-        if batch.contains(where: { $0.command.size > Self.maxDryRunCommandSize }) { return true }
-        let stored = replica.loadRecord(key, partition, &context)
-        var value = stored.flatMap { $0.isLive(at: context.now.wall) ? StoredValue($0) : nil }
-        let version = stored?.version ?? .zero
-        return apply(batch, on: key, to: &value, version, &context, &replica).hasChanged
+    ) {
+        var kept = 0
+        for index in round.batch.indices {
+            if round.batch[index].deadline <= context.now.instant {
+                let requester = round.batch[index].requester
+                sendReply(requester, .failure(Self.queueTimeout), &context, &replica)
+            } else if round.batch[index].isMisrouted(on: key, context) {
+                let requester = round.batch[index].requester
+                sendReply(requester, .failure(.misrouted(context.epoch)), &context, &replica)
+            } else if !round.batch[index].isRevoked(replica) {
+                round.batch.swapAt(kept, index)
+                kept += 1
+            }
+        }
+        count -= round.batch.count - kept
+        round.batch.removeLast(round.batch.count - kept)
     }
 
-    private mutating func apply(
-        _ batch: [QueuedCommand], on key: Key, to value: inout StoredValue?, _ version: Version,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) -> (replies: [CommandReply], hasChanged: Bool) {
-        var commandContext = AtomicCommand.Context(
-            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version
-        ).on(key)
-        let before = value
-        var missingChunks = StoredValue.MissingChunkCollector(value)
-        var localChunks: LocalChunkReader?
-        value?.prepare(forCommands: batch.count)
-        var (replies, replySize): ([CommandReply], Int) = ([], 0)
-        // A round writes even if its changes cancel out, because only a write lets the replicas
-        // reject a forwarded command that has been retried elsewhere (rule C6).
-        let mayCancelOut = batch.count > 1 && batch.contains(where: \.isForwarded)
-        let prepared = mayCancelOut ? value : nil
-        var hasChanged = false
-        for queued in batch {
-            // Comparing with `prepared` first is cheap while both have the same representation.
-            if mayCancelOut, !hasChanged { hasChanged = value != prepared && value != before }
-            // The remaining commands run in a later round, after these replies have been sent.
-            replySize += replies.last?.footprint ?? 0
-            guard replySize < context.limits.maxUnencodedReplyBytes else { break }
-            let command = queued.command
-            if let read = CollectionPageRequest(command) {
-                // This collection read is concurrent with the other commands of the batch, so it
-                // may see the value from before any of them ran.
-                var source = before
-                replies.append(reply(to: read, on: key, from: &source, version, &context))
-                missingChunks.collect(from: &source)
-                continue
-            }
-            commandContext.microseconds = microseconds(at: context.now.wall)
-            if command.hasVersionCondition, value != before { commandContext.version = nil }
-            if command.isScript {
-                replies.append(
-                    command.runScript(on: key, value: &value, commandContext, &context, &replica))
-            } else {
-                replies.append(
-                    command.apply(to: &value, of: key, commandContext, &localChunks, replica.store))
-            }
-            missingChunks.collect(from: &value)
-            // The round's version becomes this command's ETag, so no other change may follow.
-            if command.hasPrecondition, replies.last != .null { break }
+    /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
+    mutating func confirmLocalCopy(
+        of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let queue = queues[key], let outcome = queue.round?.localCopy else { return }
+        continueRound(of: queue, reading: outcome, &context, &replica)
+    }
+
+    mutating func continueRound(
+        on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        if let queue = queues[key] {
+            continueRound(of: queue, reading: outcome, &context, &replica)
         }
-        if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
-        guard !missingChunks.rollBackIfNeeded(&value) else { return (replies, false) }
-        // WATCH pairs this reply with the round's version, so both must describe the final value.
-        // The commands of a batch are concurrent, so any of them may be ordered last.
-        for index in replies.indices where batch[index].command == .watch {
-            replies[index] = .integer(value == nil ? 0 : 1)
-        }
-        // Encode the value once, for both the comparison and the write.
-        value?.cacheEncoding()
-        return (replies, hasChanged || value != before)
     }
 
     /// Applies the queued commands to the value read in Paxos phase 1, and starts phase 2 if the
     /// value changed. Commands that were expected only to read use a plain quorum read instead of a
     /// prepare; if they write after all, the round restarts with a prepare.
-    mutating func continueRound(
-        on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+    private mutating func continueRound(
+        of queue: CommandQueue, reading outcome: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard var round = queues[key]?.round else { return }
-        var value: StoredValue?
-        var version = Version.zero
-        switch outcome {
-        case .value(let record): (value, version) = (StoredValue(record), record.version)
-        case .tombstone(let last), .evicted(let last), .expired(let last): version = last
-        case .absent: break
-        case .failed(let quorumFailure):
+        guard let round = queue.round else { return }
+        let key = queue.key
+        let earlier = takeEvaluation(of: round, matching: outcome)
+        if case .failed(let quorumFailure) = outcome {
             releasePromise(round.ballot, on: key, &context, &replica)
             if quorumFailure.code == .conflict { return backOff(key, &context) }
             let failure = quorumFailure.failure(naming: { context.name(of: $0) })
-            return finishRound(key, .failure(failure), &context, &replica)
+            return finishRound(of: queue, .failure(failure), &context, &replica)
         }
-        value?.loadedChunks = round.chunks.loaded
-        let before = value
-        if round.chunks.isEvicted { value = nil }
-        let hasChanged: Bool
-        (round.replies, hasChanged) = apply(
-            round.batch, on: key, to: &value, version, &context, &replica)
-        if let missing = value?.missingChunks, !missing.isEmpty {
+        let result = earlier ?? evaluate(round, on: key, outcome, &context, &replica)
+        if let missing = result.after?.missingChunks, !missing.isEmpty {
             return loadChunks(missing, of: key, outcome, &context, &replica)
         }
-        queues[key]?.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
-        round.batch.removeSubrange(round.replies.count...)
-        queues[key]?.round = round
-        guard hasChanged || round.chunks.isEvicted || round.batch.contains(where: \.command.isNoOp)
+        if round.replies.count < round.batch.count {
+            queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
+            round.batch.removeSubrange(round.replies.count...)
+        }
+        guard
+            result.hasChanged || round.chunks.isEvicted
+                || round.batch.contains(where: \.command.isNoOp)
         else {
             releasePromise(round.ballot, on: key, &context, &replica)
-            return finishRound(key, .atomic(.ok, version), &context, &replica)
+            return finishRound(of: queue, .atomic(.ok, result.version), &context, &replica)
         }
         guard let ballot = round.ballot else {
-            queues[key]?.needsPromise = true
+            queue.needsPromise = true
             return requeueRound(key)
         }
         // A node that forwarded one of these commands has revoked it and may be retrying it on
@@ -228,11 +171,11 @@ extension AtomicCommandCoordinator {
             releasePromise(ballot, on: key, &context, &replica)
             return requeueRound(key)
         }
-        if !hasChanged, value != nil {
-            context.events.append(.rewritten(.init(version: ballot, original: version)))
+        if !result.hasChanged, result.after != nil {
+            context.events.append(.rewritten(.init(version: ballot, original: result.version)))
         }
-        queues[key]?.round?.admission = WriteAdmission(of: round.batch, from: before, to: value)
-        write(value, replacing: before, on: key, under: ballot, &context)
+        round.admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
+        write(result.after, replacing: result.before, on: key, under: ballot, &context)
     }
 
     /// Continues a round after phase 2: replies to its commands, or retries them if the round was
@@ -241,11 +184,11 @@ extension AtomicCommandCoordinator {
         on key: Key, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard let round = queues[key]?.round else { return }
+        guard let queue = queues[key], let round = queue.round else { return }
         switch outcome {
         case .written(let version, _):
             deleteChunks(round.chunks.dropped, of: key, &context)
-            finishRound(key, .atomic(.ok, version), &context, &replica)
+            finishRound(of: queue, .atomic(.ok, version), &context, &replica)
         // The round was preempted: no quorum has accepted the record, and none ever will.
         case .conflict(_, isDefinite: true):
             deleteChunks(round.chunks.added, of: key, &context)
@@ -275,43 +218,45 @@ extension AtomicCommandCoordinator {
         }
     }
 
-    /// Finishes the round and sends each command its own reply, or the shared failure if the round
-    /// failed.
     mutating func finishRound(
         _ key: Key, _ response: Response, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard let round = queues[key]?.round else { return }
-        if queues[key]?.shouldSplitRound(after: response) == true { return requeueRound(key) }
+        if let queue = queues[key] { finishRound(of: queue, response, &context, &replica) }
+    }
+
+    /// Finishes the round and sends each command its own reply, or the shared failure if the round
+    /// failed.
+    private mutating func finishRound(
+        of queue: CommandQueue, _ response: Response, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let round = queue.round else { return }
+        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key) }
         context.metrics.atomicCommands += UInt64(round.batch.count)
-        for (index, queued) in round.batch.enumerated() {
-            var response = response
+        for index in round.batch.indices {
+            let requester = round.batch[index].requester
             if case .atomic(_, let version) = response {
-                response = .atomic(round.replies[index], version)
+                sendReply(requester, .atomic(round.replies[index], version), &context, &replica)
+            } else {
+                sendReply(requester, response, &context, &replica)
             }
-            sendReply(queued.requester, response, &context, &replica)
         }
         count -= round.batch.count
-        queues[key]?.round = nil
-        queues[key]?.needsPromise = false
-        queues[key]?.conflicts = 0
-        queues[key]?.chunkBytesLoaded = 0
-        if queues[key]?.waiting.isEmpty ?? true {
-            queues[key] = nil
-        } else {
-            ready.append(key)
-        }
+        queue.endRound()
+        (queue.needsPromise, queue.conflicts, queue.chunkBytesLoaded) = (false, 0, 0)
+        queues.advance(queue)
     }
 
     /// Abandons the round and returns its commands to the front of the queue.
     mutating func requeueRound(_ key: Key) {
-        guard let round = queues[key]?.round else { return }
-        queues[key]?.round = nil
+        guard let queue = queues[key], let round = queue.round else { return }
         if !round.chunks.loaded.isEmpty {
-            queues[key]?.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
+            queue.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
         }
-        queues[key]?.waiting.insert(contentsOf: round.batch, at: 0)
-        ready.append(key)
+        queue.waiting.insert(contentsOf: round.batch, at: 0)
+        queue.endRound()
+        queues.markReady(queue)
     }
 
     /// Rejects the commands of the Paxos round that other nodes forwarded, and retries this node's
@@ -332,27 +277,26 @@ extension AtomicCommandCoordinator {
             count -= 1
             sendReply(queued.requester, .failure(Self.commandRevoked), &context, &replica)
         }
-        queues[key]?.round = CommandQueue.Round(batch: local, ballot: nil)
+        round.batch = local
         backOff(key, &context)
     }
 
     /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
     mutating func backOff(_ key: Key, _ context: inout NodeContext) {
-        guard let conflicts = queues[key]?.conflicts else { return }
+        guard let queue = queues[key] else { return }
         context.metrics.atomicCommandRetries += 1
+        (queue.needsPromise, queue.isBackingOff) = (true, true)
+        queue.conflicts += 1
         requeueRound(key)
-        queues[key]?.needsPromise = true
-        queues[key]?.conflicts = conflicts + 1
-        queues[key]?.isBackingOff = true
-        let maxDelay = Int64(1) << Int64(min(conflicts + 1, 6))
+        let maxDelay = Int64(1) << Int64(min(queue.conflicts, 6))
         let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
         context.schedule(.atomicCommandRetry(key), after: .milliseconds(1 + delay))
     }
 
     mutating func endBackoff(_ key: Key) {
-        guard queues[key]?.isBackingOff == true else { return }
-        queues[key]?.isBackingOff = false
-        ready.append(key)
+        guard let queue = queues[key], queue.isBackingOff else { return }
+        queue.isBackingOff = false
+        queues.markReady(queue)
     }
 
     mutating func sendReply(
@@ -362,8 +306,7 @@ extension AtomicCommandCoordinator {
         switch requester {
         case .client(let request): context.reply(response, to: request)
         case .clients(let requests): reply(response, toEachOf: requests, &context)
-        case .peer(let peer, let requestID):
-            _ = context.send(ForwardCommandReplyMessage(response), requestID, to: peer)
+        case .peer(let peer, let requestID): reply(response, to: requestID, of: peer, &context)
         case .transactionRecovery(let transaction):
             handleCommitRecord(response, of: transaction, &context, &replica)
         case .orphanCheck(let collection):
@@ -407,7 +350,7 @@ extension AtomicCommandCoordinator {
 }
 
 extension QueuedCommand {
-    fileprivate var isForwarded: Bool { if case .peer = requester { true } else { false } }
+    var isForwarded: Bool { if case .peer = requester { true } else { false } }
 
     /// Whether the node that forwarded this command has given up on this proposer and revoked the
     /// command, so that it can retry it elsewhere.
@@ -423,11 +366,17 @@ extension CommandQueue.Round {
     /// (rule C6).
     var forwardedReplies: [UInt8] {
         guard let ballot else { return [] }
-        var writer = ByteWriter()
+        guard batch.contains(where: \.isForwarded) else { return [] }
+        var writer = ByteWriter(capacity: 64 * batch.count)
         for (queued, reply) in zip(batch, replies) {
             guard case .peer(let node, let requestID) = queued.requester else { continue }
             let id = ForwardedCommandID(node: node, requestID: requestID)
-            ForwardedReplyCodec.write(Response.atomic(reply, ballot).encoded(), to: id, in: &writer)
+            if queued.isFromBatch, let compact = CompactReply(reply, ballot) {
+                ForwardedReplyCodec.write(compact, to: id, in: &writer)
+            } else {
+                let response = Response.atomic(reply, ballot).encoded()
+                ForwardedReplyCodec.write(response, to: id, in: &writer)
+            }
         }
         return writer.bytes
     }

@@ -23,12 +23,12 @@ extension AtomicCommandCoordinator {
 
     /// Keeps the replicas from taking the promise of a large round for abandoned. They would
     /// otherwise preempt every attempt that takes more than a second.
-    func reportLargeRound(on key: Key, _ context: inout NodeContext) {
-        guard let queue = queues[key], let round = queue.round, let ballot = round.ballot,
+    func reportLargeRound(of queue: CommandQueue, _ context: inout NodeContext) {
+        guard let round = queue.round, let ballot = round.ballot,
             round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
                 > CommandQueue.largeRoundSize
         else { return }
-        let partition = Partition(of: key)
+        let partition = queue.hash.partition
         let id = CommitRecord.ID(partition: partition, index: Self.roundIndex, ballot: ballot)
         for owner in context.topology?.owners(of: partition) ?? [] where owner != context.id {
             _ = context.send(TransactionProgressMessage(id), 0, to: owner)

@@ -5,9 +5,7 @@ import GrepvineDistCore
 /// and 0037). It proposes the commands for keys whose first owner is this node, forwards the
 /// others, and resolves abandoned promises.
 struct AtomicCommandCoordinator {
-    var queues: [Key: CommandQueue] = [:]
-    /// Keys whose queue may be able to start its next round.
-    var ready: [Key] = []
+    var queues: CommandQueues
     /// Number of commands that are queued or in a round on this node.
     var count = 0
     /// The transactions that this node coordinates, by ID.
@@ -20,13 +18,19 @@ struct AtomicCommandCoordinator {
     var activeTransactions: [CommitRecord.ID: (coordinator: NodeID, deadline: Instant)] = [:]
     /// The abandoned transactions that this node is recovering, by commit record.
     var transactionRecoveries: [CommitRecord.ID: TransactionRecovery] = [:]
-    /// Commands forwarded to other proposers, by the request ID of the `forward` message.
-    var forwarded: [UInt64: ForwardedCommand] = [:]
+    var forwarded = ForwardedCommands()
     /// Maps the request ID of each query in flight that asks replicas whether a forwarded command
     /// was applied to that command's key in `forwarded`.
     var outcomeQueries: [UInt64: UInt64] = [:]
     var orphanChunks = OrphanChunkCollector()
     var pinnedChunks = PinnedCollectionChunks()
+    /// The memory in bytes that rounds hold for the local copies with which they have started.
+    var localCopyBytes = 0
+    /// A buffer that is reused for each item of a batch frame.
+    var scratch = ByteWriter()
+
+    /// - Parameter seed: The seed for hashing keys.
+    init(seed: UInt64) { queues = CommandQueues(seed: seed) }
 
     /// Whether any command or transaction is in flight, not counting blocked commands such as
     /// BLPOP.
@@ -34,8 +38,8 @@ struct AtomicCommandCoordinator {
         count > 0 || !forwarded.isEmpty || transactions.values.contains { !$0.isBlocked }
     }
 
-    /// Recently received `forward` messages, remembered so that a duplicated frame is executed only
-    /// once.
+    /// The first request ID of each recent frame with forwarded commands, remembered so that a
+    /// duplicated frame is executed only once.
     private var received: Set<MessageID> = []
     private var receivedBefore: Set<MessageID> = []
     private var nextRotation = Instant.start
@@ -45,15 +49,15 @@ struct AtomicCommandCoordinator {
         let requestID: UInt64
     }
 
-    /// Records a forwarded command. Returns false if it is a duplicate.
-    ///
-    /// - Parameter window: How long a duplicate of a frame can be delayed.
-    mutating func recordIfNew(
-        _ requestID: UInt64, from peer: NodeID, within window: Duration, now: Instant
+    /// Records a frame with forwarded commands. Returns false if it is a duplicate.
+    mutating func isNew(
+        frame requestID: UInt64, from peer: NodeID, _ context: borrowing NodeContext
     ) -> Bool {
+        let now = context.now.instant
         if nextRotation <= now {
             (receivedBefore, received) = (received, [])
-            nextRotation = now + window
+            // A duplicate of a frame is not delayed for longer than this.
+            nextRotation = now + context.timeouts.operation * 2
         }
         let messageID = MessageID(peer: peer, requestID: requestID)
         return !receivedBefore.contains(messageID) && received.insert(messageID).inserted
@@ -72,7 +76,7 @@ struct AtomicCommandCoordinator {
     /// and transactions may still write.
     var lowestBallot: HybridTimestamp? {
         let ballots =
-            queues.values.compactMap(\.round?.ballot)
+            queues.all.compactMap(\.round?.ballot)
             + transactions.values.flatMap(\.ballots.values)
         return ballots.min()?.clock
     }
@@ -137,6 +141,8 @@ struct QueuedCommand {
     let deadline: Instant
     /// The epoch in which a peer forwarded the command; nil for other commands.
     var forwardedIn: UInt64?
+    /// Whether the command arrived in a `forwardBatch`, whose sender can decode a `CompactReply`.
+    var isFromBatch = false
 
     /// Whether the key's owners have changed since the command was forwarded. The forwarding node
     /// may have revoked the command on the earlier owners only, so it must not run (rule C6). A
@@ -150,60 +156,4 @@ struct QueuedCommand {
         }
         return forwardedIn < context.topology?.changedAt(partition) ?? 0
     }
-}
-
-/// The proposer's queue of atomic commands for one key. Commands that arrive during a Paxos round
-/// are batched into the next: the key is read once, the commands are applied in order, and the
-/// result is written once.
-struct CommandQueue {
-    /// One Paxos round for a batch of commands.
-    struct Round {
-        var batch: [QueuedCommand]
-        /// The round's ballot; nil for a read-only round, which needs no promise.
-        let ballot: Version?
-        var replies: [CommandReply] = []
-        var chunks = PaxosRoundChunkState()
-        var admission = WriteAdmission.ordinary
-        var deadline: Instant { batch.map(\.deadline).max() ?? .start }
-    }
-
-    /// Maximum number of commands in one round.
-    static let maxBatchSize = 256
-    /// The size in bytes of a round's commands and chunks above which it is given more time.
-    static let largeRoundSize = 256 << 10
-
-    var waiting: [QueuedCommand] = []
-    var round: Round?
-    /// Whether the next round must use a ballot, because the previous round found that it has to
-    /// write.
-    var needsPromise = false
-    /// The collection's version at the time when a Paxos round last found one of its chunks
-    /// missing.
-    var versionWithMissingChunks: Version?
-    /// Number of consecutive rounds that were preempted; it determines the backoff.
-    var conflicts = 0
-    var isBackingOff = false
-    /// The size of the chunks that an earlier attempt of the round has loaded.
-    var chunkBytesLoaded = 0
-    /// Whether a round was rejected for lack of space on the replicas.
-    var wasOutOfSpace = false
-}
-
-/// An atomic command that was forwarded to its proposer and awaits a reply.
-struct ForwardedCommand {
-    let command: AtomicCommand
-    let key: Key
-    let requester: QueuedCommand.Requester
-    let proposer: NodeID
-    let deadline: Instant
-    /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
-    let forwardedAt: HybridTimestamp
-    /// Whether the proposer was the key's only owner then, and so could apply the command alone.
-    let hadSingleOwner: Bool
-    /// Progress in asking the replicas whether the command was applied; set once the proposer is
-    /// presumed to have failed.
-    var recovery: PendingOutcomeRecovery?
-    /// Whether the proposer rejected the command without applying it, so that it can be forwarded
-    /// again.
-    var wasRejected = false
 }

@@ -29,9 +29,16 @@ struct ForwardCommandMessage: DecodablePeerMessage {
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        let (header, sender) = (envelope.header, envelope.sender)
+        guard node.atomicCommands.isNew(frame: header.requestID, from: sender, node.context) else {
+            return
+        }
+        let item = ForwardBatchMessage.Item(
+            sentAt: HybridTimestamp(rawValue: header.clock), timeout: header.deadline, key: key,
+            command: command)
         node.atomicCommands.handleForward(
-            command, on: key, envelope.header, from: envelope.sender, &node.context, &node.replica
-        )
+            item, header.requestID, from: sender, epoch: header.epoch, isFromBatch: false,
+            &node.context, &node.replica)
     }
 }
 

@@ -4,23 +4,24 @@ import GrepvineDistCore
 /// Batching on full replicas (design decision 0065). A round writes one result for all of its
 /// commands, so a pop that shares a round with a push would be rejected with it.
 extension CommandQueue {
-    /// Returns the waiting commands that form the next round. If space is short, they all have the
-    /// same effect on the size of the value.
-    func nextBatch(isShortOfSpace: Bool) -> ArraySlice<QueuedCommand> {
+    /// Returns the number of waiting commands that form the next round. If space is short, they all
+    /// have the same effect on the size of the value.
+    func nextBatchSize(isShortOfSpace: Bool) -> Int {
+        guard waiting.count > 1 else { return waiting.count }
         let batch = waiting.prefix(Self.maxBatchSize)
         // Each reply carries the round's version, which must be that of the value read or written.
         if batch.first?.command.isForSystemRecord == true {
-            return batch.prefix(max(1, batch.prefix { !$0.command.mayWrite }.count))
+            return max(1, batch.prefix { !$0.command.mayWrite }.count)
         }
         guard isShortOfSpace || wasOutOfSpace, let growth = batch.first?.command.growth else {
-            return batch
+            return batch.count
         }
-        return growth == .unknown ? batch.prefix(1) : batch.prefix { $0.command.growth == growth }
+        return growth == .unknown ? 1 : batch.prefix { $0.command.growth == growth }.count
     }
 
     /// Returns whether the round's commands should run again in separate rounds, because the
     /// replicas had no space for their combined result.
-    mutating func shouldSplitRound(after response: Response) -> Bool {
+    func shouldSplitRound(after response: Response) -> Bool {
         guard case .failure(let failure) = response, failure.code == .overloaded,
             failure.isDefinite, !wasOutOfSpace, let batch = round?.batch
         else { return false }
@@ -33,10 +34,17 @@ extension WriteAdmission {
     /// The admission of a round's result. The values are measured only if the names of the commands
     /// do not decide it.
     init(of batch: [QueuedCommand], from old: StoredValue?, to new: StoredValue?) {
-        let growths = batch.map(\.command.growth)
-        let isRemoval =
-            !growths.contains(.possible)
-            && (!growths.contains(.unknown) || new?.dataSize ?? 0 <= old?.dataSize ?? 0)
+        var needsMeasuring = false
+        for queued in batch {
+            switch queued.command.growth {
+            case .never: break
+            case .unknown: needsMeasuring = true
+            case .possible:
+                self = .ordinary
+                return
+            }
+        }
+        let isRemoval = !needsMeasuring || new?.dataSize ?? 0 <= old?.dataSize ?? 0
         self = isRemoval ? .removal : .ordinary
     }
 

@@ -66,11 +66,11 @@ struct ReplyCache {
         if recent.bytes.count + replies.count > Self.maxLogSize || lastRotation + retention < now {
             rotate(now)
         }
-        var header = ByteWriter(capacity: 20)
-        header.write(version.clock.rawValue)
-        header.write(version.origin)
-        header.write(UInt32(clamping: replies.count))
-        recent.bytes += header.bytes
+        let header = (
+            version.clock.rawValue.littleEndian, version.origin.littleEndian,
+            UInt32(clamping: replies.count).littleEndian
+        )
+        withUnsafeBytes(of: header) { recent.bytes += $0 }
         recent.bytes += replies
         recent.newest = max(recent.newest, version.clock)
     }
@@ -152,11 +152,18 @@ struct ForwardedReplyCodec: Sequence, IteratorProtocol {
     }
 
     static func write(_ response: [UInt8], to id: ForwardedCommandID, in bytes: inout ByteWriter) {
-        bytes.write(id.node.high)
-        bytes.write(id.node.low)
+        bytes.write(id.node.high, id.node.low)
         bytes.write(id.requestID)
         guard response.count <= ReplyCache.maxReplySize else { return bytes.write(UInt32.max) }
         bytes.write(UInt32(response.count))
         bytes.write(raw: response)
+    }
+
+    static func write(_ reply: CompactReply, to id: ForwardedCommandID, in bytes: inout ByteWriter)
+    {
+        bytes.write(id.node.high, id.node.low)
+        bytes.write(id.requestID)
+        bytes.write(UInt32(reply.size))
+        reply.write(to: &bytes)
     }
 }

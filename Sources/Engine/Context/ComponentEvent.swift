@@ -43,12 +43,16 @@ enum ComponentEvent {
     indirect case read(QuorumReadRequest)
     /// Requests replication of a record that already has a version.
     indirect case write(PendingWrite)
+    /// Requests phase 2 of a Paxos round or transaction for one record.
+    indirect case accept(AcceptRequest)
     /// Requests that a mutation be assigned a version and replicated to the owners of its key.
     indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
     /// Requests that an expiry be changed by an atomic command.
     indirect case changeExpiry(AtomicExpiryChange, deadline: Instant)
     /// A read requested by another component has finished.
     indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
+    /// A quorum has the version of the local copy with which the key's Paxos round has started.
+    case localCopyConfirmed(Key)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
@@ -63,7 +67,7 @@ enum ComponentEvent {
     indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: UInt64)
 }
 
-/// A quorum read on behalf of an atomic command or transaction.
+/// A quorum read on behalf of an atomic command, a transaction or a delete.
 struct QuorumReadRequest {
     let key: Key
     let ballot: Version?
@@ -71,6 +75,21 @@ struct QuorumReadRequest {
     /// A version that some owner is known to store; the read must return at least this version.
     let atLeast: Version
     let deadline: Instant
+    /// The version of the local record, if the requester has just read it. The read may then end
+    /// with `localCopyConfirmed` instead of returning the record.
+    var localVersion: Version?
+}
+
+/// The write of one record of an atomic command or transaction; see `NodeContext.write`.
+struct AcceptRequest {
+    let record: Record
+    let purpose: PendingWrite.Purpose
+    let isSingleRecord: Bool
+    let replies: [UInt8]
+    let admission: WriteAdmission
+    let level: Consistency
+    let reservedOn: [NodeID]
+    let deltaBase: Key
 }
 
 extension NodeContext {
@@ -105,19 +124,11 @@ extension NodeContext {
         replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
         level: Consistency = .quorum, reservedOn: [NodeID] = [], base: Key? = nil
     ) {
-        let partition = Partition(of: record.key)
-        let owners = topology?.owners(of: partition) ?? []
-        let writesLocallyLast = isSingleRecord && owners.count > 1
-        let coordinator = WriteCoordinator(
-            owners: owners, isJoint: isJoint(partition), level: level, version: record.version,
-            versionSource: .existing,
-            deferredLocal: writesLocallyLast ? id : nil)
         events.append(
-            .write(
-                PendingWrite(
-                    coordinator: coordinator, record: record.encoded(), partition: partition,
-                    purpose: purpose, deadline: now.instant + configuration.timeouts.operation,
-                    startedAt: now.instant, ballot: record.version, forwardedReplies: replies,
-                    admission: admission, reservedOn: reservedOn, deltaBase: base ?? record.key)))
+            .accept(
+                AcceptRequest(
+                    record: record, purpose: purpose, isSingleRecord: isSingleRecord,
+                    replies: replies, admission: admission, level: level, reservedOn: reservedOn,
+                    deltaBase: base ?? record.key)))
     }
 }

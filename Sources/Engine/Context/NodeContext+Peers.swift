@@ -79,11 +79,16 @@ extension NodeContext {
         return peers.all[index].outbox.append(header, body)
     }
 
-    /// Time since a frame was sent with `includesSendTime`, accurate to the clock skew of a few
-    /// tenths of a second. A process that resumes after a pause has no other way to tell that
-    /// buffered frames are old.
-    func age(of header: FrameHeader) -> Duration {
-        max(.zero, now.wall - HybridTimestamp(rawValue: header.clock).wall)
+    /// The peer's index in the peer table, if forwarded commands and their replies may be sent to
+    /// it in batches.
+    func paxosBatchPeer(_ node: NodeID) -> Int? {
+        guard limits.allowsFastPath, let index = peers.position(of: node) else { return nil }
+        return peers.acceptsPaxosBatches(at: index) ? index : nil
+    }
+
+    /// Adds an item to a batch frame. Returns false if it definitely will not be sent.
+    func add(_ item: [UInt8], _ kind: PeerMessageKind, _ id: UInt64, toPeerAt index: Int) -> Bool {
+        item.withUnsafeBytes { peers.all[index].outbox.add(header(of: kind), kind, id, $0) }
     }
 
     /// Time since the last frame arrived from the peer.

@@ -44,7 +44,6 @@ enum TimerEvent {
     case atomicCommandRetry(Key)
     /// Restarts a transaction.
     case transactionRetry(UInt64)
-    case forwardedCommand(UInt64)
     case flush(UInt64)
     case pubSub(UInt64)
     case pull(UInt64)

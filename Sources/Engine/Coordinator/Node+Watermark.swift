@@ -10,7 +10,9 @@ extension Node {
     /// rest.
     var watermark: HybridTimestamp {
         var lowest = max(context.clock.latest, HybridTimestamp(context.now.wall))
-        let oldest = writes.fastPath.oldest.map { writes.fastPath[$0].version.clock }
+        // A ballot is older than the writes that began during its phase 1.
+        let oldest = writes.fastPath.indices.filter { !writes.fastPath.isFinished(at: $0) }
+            .map { writes.fastPath[$0].version.clock }.min()
         let timestamps = [
             oldest, writes.generalPath.lowestTimestamp, atomicCommands.lowestBallot,
             replica.promises.lowestTransactionBallot,

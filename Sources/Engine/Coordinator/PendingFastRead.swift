@@ -20,7 +20,11 @@ struct PendingFastRead {
     private(set) var version: Version?
     /// The index of the value in `ReadPath.bufferedValues`, while the read waits for enough
     /// matching versions.
-    var value: UnconfirmedReadValues.Index?
+    var value: SlotArray<Entry>.Index?
+    /// The index in `ReadPath.quorumReads`, if the read is not a client's GET.
+    var quorumRead: SlotArray<QuorumReadRequest>.Index?
+    /// The size of the prepare that is stored after the key; 0 if the read has no ballot.
+    var prepareSize: UInt8 = 0
     /// Bit sets indexed by position in the key's owner list: the replicas that were queried, those
     /// queried for the value, and those that have replied.
     private(set) var queried: UInt16 = 0
@@ -39,6 +43,11 @@ struct PendingFastRead {
         self.requiredReplies = requiredReplies
         self.isLocalOwner = isLocalOwner
         self.usesFastReply = usesFastReply
+    }
+
+    /// The kind of frame in which a replica is queried.
+    func requestKind(forValue: Bool) -> PeerMessageKind {
+        prepareSize > 0 ? .prepareBatch : forValue ? .readBatch : .versionBatch
     }
 
     func wasQueried(_ ownerIndex: Int) -> Bool { queried >> UInt16(ownerIndex) & 1 == 1 }
@@ -70,28 +79,5 @@ struct PendingFastRead {
     var isComplete: Bool {
         replied.nonzeroBitCount >= requiredReplies
             && (isLocalOwner || queriedForValue & replied != 0)
-    }
-}
-
-/// Values returned by other replicas, held until enough replicas confirm their version. They are
-/// stored outside `PendingFastRead`, so that it stays cheap to copy.
-struct UnconfirmedReadValues {
-    typealias Index = Int32
-
-    private var entries: [Entry?] = []
-    private var free: [Index] = []
-
-    mutating func insert(_ entry: Entry) -> Index {
-        guard let index = free.popLast() else {
-            entries.append(entry)
-            return Index(entries.count - 1)
-        }
-        entries[Int(index)] = entry
-        return index
-    }
-
-    mutating func take(_ index: Index) -> Entry? {
-        free.append(index)
-        return entries[Int(index)].take()
     }
 }

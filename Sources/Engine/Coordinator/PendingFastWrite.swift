@@ -1,7 +1,17 @@
 import GrepvineDistCore
 
-/// State of a client's QUORUM write on the fast path (design decision 0040).
+/// State of a QUORUM write on the fast path (design decision 0040).
 struct PendingFastWrite {
+    /// The operation that a write belongs to.
+    enum Role {
+        case set
+        /// The tombstone of a delete, whose version is above those that a quorum has returned.
+        case delete(existed: Bool)
+        /// Paxos phase 2. The purpose is in `WritePath.purposes` until the outcome is reported.
+        case accept(purpose: SlotArray<PendingWrite.Purpose>.Index)
+    }
+
+    var role = Role.set
     let request: RequestID
     let version: Version
     let hash: KeyHash

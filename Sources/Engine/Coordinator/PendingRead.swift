@@ -92,9 +92,12 @@ struct Mutation {
 
 extension PendingRead {
     /// The Paxos prepare message for this read; nil if the read has no ballot.
-    var promise: PaxosPrepareMessage? {
-        var transaction: CommitRecord.ID?
-        if case .transaction(_, let id) = purpose { transaction = id }
-        return ballot.map { PaxosPrepareMessage($0, for: transaction) }
+    var promise: PaxosPrepareMessage? { ballot.map(purpose.prepare(under:)) }
+}
+
+extension PendingRead.Purpose {
+    func prepare(under ballot: Version) -> PaxosPrepareMessage {
+        guard case .transaction(_, let id) = self else { return PaxosPrepareMessage(ballot) }
+        return PaxosPrepareMessage(ballot, for: id)
     }
 }

@@ -37,9 +37,11 @@ extension ReadPath {
         }
     }
 
-    private mutating func begin(
+    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
+    mutating func begin(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: Consistency,
-        _ request: RequestID, until end: Instant, usesFastReply: Bool, _ context: inout NodeContext
+        _ request: RequestID, until end: Instant, usesFastReply: Bool,
+        prepare: PrepareBatchMessage.Suffix? = nil, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
@@ -56,6 +58,7 @@ extension ReadPath {
             request, hash, owners == 1 ? .quorum : level, startedAt: context.now.instant,
             deadline: end, requiredReplies: requiredReplies, isLocalOwner: isLocalOwner,
             usesFastReply: usesFastReply)
+        read.prepareSize = UInt8(prepare?.size ?? 0)
         /// The highest tail latency among the queried replicas, in nanoseconds.
         var tailLatency: Int64 = 0
         // Unless the value is local, the nearest replica sends it.
@@ -73,16 +76,17 @@ extension ReadPath {
         hedging.budget.recordRequest()
         let id = fastPath.nextID
         // Store the key in its wire form, with a 2-byte length prefix.
-        let start = fastPath.append(read, bytes: 2 + key.count)
+        let size = 2 + key.count + Int(read.prepareSize)
+        let start = fastPath.append(read, bytes: size)
         start.storeBytes(of: UInt16(key.count).littleEndian, as: UInt16.self)
         UnsafeMutableRawBufferPointer(start: start + 2, count: key.count).copyMemory(from: key)
-        let encodedKey = UnsafeRawBufferPointer(start: start, count: 2 + key.count)
+        prepare?.write(at: start + 2 + key.count)
+        let item = UnsafeRawBufferPointer(start: start, count: size)
         for rotation in 0..<owners {
             let owner = context.routes.owner(rotation, of: hash.partition)
             guard read.wasQueried(owner.preference) else { continue }
-            enqueueRequest(
-                owner.peer, valueSource == owner.preference ? .readBatch : .versionBatch,
-                encodedKey, for: id, &context)
+            let kind = read.requestKind(forValue: valueSource == owner.preference)
+            enqueueRequest(owner.peer, kind, item, for: id, &context)
         }
         return true
     }
@@ -113,7 +117,8 @@ extension ReadPath {
         for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
             let (ownerIndex, peer) = (owner.preference, owner.peer)
-            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
+            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer),
+                read.prepareSize == 0 || context.peers.acceptsPaxosBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
             let order = prefersSuccessor ? rotation : ownerIndex
@@ -137,10 +142,10 @@ extension ReadPath {
             context.peers.all[slow.peer].health.tail.recordSlowReply()
         }
         fastPath[index].markQueried(ownerIndex, forValue: read.awaitsValue)
-        let key = self.key(of: index)
+        let size = 2 + key(of: index).count + Int(read.prepareSize)
         enqueueRequest(
-            peer, read.awaitsValue ? .readBatch : .versionBatch,
-            UnsafeRawBufferPointer(start: key.baseAddress.map { $0 - 2 }, count: key.count + 2),
+            peer, read.requestKind(forValue: read.awaitsValue),
+            UnsafeRawBufferPointer(start: fastPath.start(of: index), count: size),
             for: fastPath.id(at: index), &context)
     }
 
@@ -247,6 +252,10 @@ extension ReadPath {
         let read = fastPath[index]
         let buffered = read.value.flatMap { self.bufferedValues.take($0) }
         fastPath[index].value = nil
+        guard read.quorumRead == nil else {
+            let hasValue = found != nil || buffered != nil
+            return finishQuorumRead(index, hasRemoteValue: hasValue, &context, &replica)
+        }
         var found = found
         if read.isLocalOwner {
             let key = key(of: index)
@@ -286,6 +295,10 @@ extension ReadPath {
         _ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         discardBufferedValue(of: index)
+        if let request = fastPath[index].quorumRead.flatMap({ quorumReads.take($0) }) {
+            fastPath.finish(at: index)
+            return readOnGeneralPath(request, &context, &replica)
+        }
         let (request, deadline) = (fastPath[index].request, fastPath[index].deadline)
         let level = fastPath[index].level
         let key = Key(Array(key(of: index)))

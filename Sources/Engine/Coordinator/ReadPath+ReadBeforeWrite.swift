@@ -7,20 +7,13 @@ extension ReadPath {
     /// still be in flight, or be stored on a replica that was not read, and must not appear after
     /// the delete.
     mutating func delete(
-        _ read: PendingRead, _ outcome: ReadCoordinator.Outcome, level: Consistency,
-        retrying: Version?, _ id: RequestID, _ context: inout NodeContext
+        _ key: Key, existed: Bool, _ versionChoice: Mutation.VersionChoice, level: Consistency,
+        _ id: RequestID, until deadline: Instant, _ context: inout NodeContext
     ) {
-        var existed = false
-        if case .value = outcome { existed = true }
-        let mutation = Mutation(
-            key: read.key, kind: .tombstone,
-            versionChoice: retrying.map(Mutation.VersionChoice.reusing)
-                ?? versionChoice(after: read, context))
-        context.events.append(
-            .mutate(
-                mutation, level: level,
-                retrying == nil ? .client(id, existed: existed) : .retry(id, existed: existed),
-                deadline: read.deadline))
+        var purpose = PendingWrite.Purpose.client(id, existed: existed)
+        if case .reusing = versionChoice { purpose = .retry(id, existed: existed) }
+        let mutation = Mutation(key: key, kind: .tombstone, versionChoice: versionChoice)
+        context.events.append(.mutate(mutation, level: level, purpose, deadline: deadline))
     }
 
     /// Chooses the version for a write that follows `read`: above the highest version that a quorum

@@ -10,7 +10,10 @@ struct ReadPath: ~Copyable {
     var fastPath: FastPathRequestQueue<PendingFastRead>
     /// A buffer that is reused for each batch of replies.
     var spareBatch = ReplicaPrefetchBatch()
-    var bufferedValues = UnconfirmedReadValues()
+    /// Values returned by other replicas, held until enough replicas confirm their version.
+    var bufferedValues = SlotArray<Entry>()
+    /// The fast-path reads of Paxos rounds, transactions and deletes.
+    var quorumReads = SlotArray<QuorumReadRequest>()
     /// The general-path reads in flight, by ID.
     var generalPath: [UInt64: PendingRead] = [:]
     /// Total size in bytes of the values that general-path reads hold or expect.
@@ -295,7 +298,12 @@ struct ReadPath: ~Copyable {
             context.reply(response, to: request)
             for other in others { context.reply(response, to: other) }
         case .delete(let request, let level, let retrying):
-            delete(read, outcome, level: level, retrying: retrying, request, &context)
+            var existed = false
+            if case .value = outcome { existed = true }
+            let choice = retrying.map(Mutation.VersionChoice.reusing)
+            delete(
+                read.key, existed: existed, choice ?? versionChoice(after: read, context),
+                level: level, request, until: read.deadline, &context)
         case .expire(let change): expire(read, outcome, change, &context, replica)
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict: break
         case .set(let request, var mutation, let level, let keepsExpiry):

@@ -63,10 +63,14 @@ extension WritePath {
         }
     }
 
-    /// - Parameter source: The record to write. Its version is assigned here.
-    private mutating func begin(
+    /// - Parameters:
+    ///   - source: The record to write. If its version is zero, one is assigned here.
+    ///   - accept: Makes the write phase 2 of Paxos.
+    ///   - defersLocalWrite: If false, the caller stores the record in the local replica.
+    mutating func begin(
         _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
-        until end: Instant, usesFastReply: Bool, _ context: inout NodeContext
+        until end: Instant, usesFastReply: Bool, accept: AcceptBatchMessage.Suffix? = nil,
+        defersLocalWrite: Bool = true, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
@@ -77,10 +81,12 @@ extension WritePath {
         else { return false }
         let isLocalOwner = context.isOwner(of: hash.partition)
         let others = isLocalOwner ? owners - 1 : owners
-        guard others > 0, let skipped = skippedOwners(of: hash.partition, others: others, context)
+        guard others > 0,
+            let skipped = skippedOwners(
+                of: hash.partition, others: others, isAccept: accept != nil, context)
         else { return false }
         var source = source
-        source.version = context.clock.next(at: context.now.wall)
+        if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
         if ttl != nil {
             source = RecordWriter.Source(
                 key: source.key, version: source.version, kind: source.kind,
@@ -91,19 +97,21 @@ extension WritePath {
         var write = PendingFastWrite(
             request, source.version, hash, startedAt: context.now.instant, deadline: end,
             owners: owners,
-            localIndex: isLocalOwner
+            localIndex: isLocalOwner && defersLocalWrite
                 ? context.routes.owner(others, of: hash.partition).preference : nil,
             usesFastReply: usesFastReply)
         (write.skipped, write.ttl) = (skipped, ttl)
-        let start = fastPath.append(write, bytes: source.size)
+        let size = source.size + (accept?.size ?? 0)
+        let start = fastPath.append(write, bytes: size)
         // Omit the checksum: records need one only in the write-ahead log.
         RecordWriter.write(source, at: start, withChecksum: false)
-        let record = UnsafeRawBufferPointer(start: start, count: source.size)
+        accept?.write(at: start + source.size)
+        let item = UnsafeRawBufferPointer(start: start, count: size)
+        let kind: PeerMessageKind = accept == nil ? .writeBatch : .acceptBatch
         for rotation in 0..<others {
             let owner = context.routes.owner(rotation, of: hash.partition)
             guard !write.wasSkipped(owner.preference) else { continue }
-            context.peers.all[owner.peer].outbox.add(
-                context.header(of: .writeBatch), .writeBatch, id, record)
+            context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
         }
         return true
     }
@@ -114,13 +122,16 @@ extension WritePath {
     /// - Parameter others: The number of the partition's owners, without this node.
     @inline(__always)
     private func skippedOwners(
-        of partition: Partition, others: Int, _ context: borrowing NodeContext
+        of partition: Partition, others: Int, isAccept: Bool, _ context: borrowing NodeContext
     ) -> UInt16? {
         var skipped: UInt16 = 0
         for rotation in 0..<others {
             let owner = context.routes.owner(rotation, of: partition)
             guard owner.peer >= 0 else { return nil }
-            if context.peers.acceptsBatches(at: owner.peer) { continue }
+            if context.peers.acceptsBatches(at: owner.peer) {
+                if isAccept, !context.peers.acceptsPaxosBatches(at: owner.peer) { return nil }
+                continue
+            }
             guard context.peers.isLagging(at: owner.peer) else { return nil }
             skipped |= 1 << UInt16(owner.preference)
         }
@@ -194,20 +205,18 @@ extension WritePath {
         let write = fastPath[index]
         if write.isLocalOwner {
             let record = RecordView(start: fastPath.start(of: index))
-            let reply = replica.mergeOwn(record, write.hash, &context)
+            let reply = replica.merge(record, of: write, &context)
             guard case .accepted = reply else {
                 fallBack(index, isLocalWriteDeferred: false, &context)
                 handleWriteReply(reply, of: id, from: context.id, &context, &replica)
                 return
             }
         }
-        context.metrics.writes += 1
         if write.usesFastReply {
+            context.metrics.writes += 1
             context.replies.add(fastPath: .ok, to: write.request, wrote: write.version)
         } else {
-            let receipt = WriteReceipt(
-                version: write.version, acks: write.requiredAcks, owners: write.owners)
-            context.reply(.written(receipt), to: write.request)
+            report(write, &context)
         }
         fastPath[index].markReplied()
         retireIfFinished(index, context)
@@ -225,16 +234,21 @@ extension WritePath {
         let holders = owners.indices.filter { write.isHeld(by: $0) }.map { owners[$0] }
         let defersLocalWrite = write.isLocalOwner && isLocalWriteDeferred && !write.hasReplied
         let coordinator = WriteCoordinator(
-            owners: owners, level: .quorum, version: write.version, holders: holders,
+            owners: owners, level: .quorum, version: write.version,
+            versionSource: write.role.versionSource, holders: holders,
             unreachable: owners.indices.filter(write.wasSkipped).map { owners[$0] },
             deferredLocal: defersLocalWrite ? context.id : nil, isFinished: write.hasReplied)
         let record = RecordView(start: fastPath.start(of: index))
         var pending = PendingWrite(
             coordinator: coordinator, record: Array(record.encoded),
-            partition: write.hash.partition, ttl: write.ttl,
-            purpose: .client(write.request, existed: true),
+            partition: write.hash.partition, ttl: write.ttl, purpose: takePurpose(of: write),
             deadline: write.deadline, startedAt: write.startedAt)
         pending.hasReplied = write.hasReplied
+        if case .accept = write.role {
+            let accept = AcceptBatchMessage.Suffix(after: record)
+            (pending.ballot, pending.admission) = (write.version, accept.admission)
+            pending.forwardedReplies = Array(accept.replies)
+        }
         let id = fastPath.id(at: index)
         generalPath.insert(pending, id)
         context.timers.add(.write(id), due: write.startedAt + context.timeouts.retry)

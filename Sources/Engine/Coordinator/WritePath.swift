@@ -12,6 +12,8 @@ struct WritePath: ~Copyable {
     var spareBatch = ReplicaPrefetchBatch()
     /// Empty between events.
     var missed = MissedRecords()
+    /// The purposes of the fast-path writes of Paxos rounds and transactions.
+    var purposes = SlotArray<PendingWrite.Purpose>()
     /// The general-path writes in flight.
     var generalPath = PendingWrites()
 
@@ -30,7 +32,7 @@ struct WritePath: ~Copyable {
         generalPath.releaseSpareCapacity()
     }
 
-    /// Assigns a version to a mutation and starts the write on the general path.
+    /// Assigns a version to a mutation and starts the write.
     mutating func write(
         _ mutation: Mutation, level: Consistency, purpose: PendingWrite.Purpose, deadline: Instant,
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -39,9 +41,17 @@ struct WritePath: ~Copyable {
             return context.events.append(.changeExpiry(atomic, deadline: deadline))
         }
         let partition = Partition(of: mutation.key)
-        let owners = context.topology?.owners(of: partition) ?? []
         let (version, versionSource) = chooseVersion(
             mutation.versionChoice, partition, &context, replica)
+        if mutation.kind == .tombstone, level == .quorum, versionSource == .aboveQuorum,
+            case .client(let request, let existed) = purpose,
+            begin(
+                deleting: mutation.key, under: version, existed: existed, request, until: deadline,
+                &context, replica)
+        {
+            return
+        }
+        let owners = context.topology?.owners(of: partition) ?? []
         var hasFreshVersion = true
         if case .successorOf = mutation.versionChoice { hasFreshVersion = false }
         let record = Record(

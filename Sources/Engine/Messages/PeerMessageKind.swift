@@ -100,6 +100,12 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case statusReply = 111
     /// Announces an unfinished job, and the keys that were rewritten unchanged while it runs.
     case jobNotice = 112
+    /// Batches of Paxos phases 1 and 2. The replies are `versionBatchReply` and `writeBatchReply`.
+    case prepareBatch = 113
+    case acceptBatch = 114
+    /// A batch of forwarded atomic commands, and their replies.
+    case forwardBatch = 115
+    case forwardBatchReply = 116
     /// A write whose value is a difference from an earlier record, and the request for all of it.
     case writeDelta = 120
     case deltaBaseMissing = 121
@@ -173,6 +179,10 @@ extension PeerMessageKind {
         case .statusQuery: StatusQueryMessage.self
         case .statusReply: StatusReplyMessage.self
         case .jobNotice: JobNotice.self
+        case .prepareBatch: PrepareBatchMessage.self
+        case .acceptBatch: AcceptBatchMessage.self
+        case .forwardBatch: ForwardBatchMessage.self
+        case .forwardBatchReply: ForwardBatchReplyMessage.self
         case .writeDelta: WriteDeltaMessage.self
         case .deltaBaseMissing: DeltaBaseMissingMessage.self
         }
@@ -185,7 +195,7 @@ extension PeerMessageKind {
         case .writeBatch, .writeBatchReply, .versionBatch, .readBatch, .versionBatchReply,
             .readBatchReply:
             true
-        case .write, .writeDelta, .writeReply, .read, .readReply: true
+        case .write, .writeDelta, .writeReply, .read, .readReply, .prepareBatch, .acceptBatch: true
         default: false
         }
     }

@@ -15,6 +15,18 @@ package final class Outbox {
 
     /// The last frame, while items can still be added to it, and its start offset.
     @exclusivity(unchecked) private var openFrame: (header: FrameHeader, mark: Int)?
+    /// The batch frames of other kinds that are filled at the same time, one for each kind in use.
+    @exclusivity(unchecked) private var sideFrames: [SideFrame] = []
+    /// The total size of the side frames that have items, with their headers.
+    @exclusivity(unchecked) private var sideBytes = 0
+
+    /// A batch frame that follows the open frame when that is closed.
+    private final class SideFrame {
+        @exclusivity(unchecked) var header: FrameHeader
+        @exclusivity(unchecked) var body = IOBuffer()
+
+        init(_ header: FrameHeader) { self.header = header }
+    }
 
     init(limit: Int) { self.limit = limit }
 
@@ -24,50 +36,77 @@ package final class Outbox {
 
     package var isEmpty: Bool { frames.isEmpty }
 
-    package var count: Int { frames.count }
+    package var count: Int { frames.count + sideBytes }
 
     /// Whether the outbox is not blocked and less than half full.
-    var hasCapacity: Bool { !isBlocked && frames.count < limit / 2 }
+    var hasCapacity: Bool { !isBlocked && count < limit / 2 }
 
-    /// Appends an item (an ID and an optional record) to the last frame if that has the same kind,
-    /// otherwise to a new frame. An item that does not fit is dropped and left to the request's
-    /// retry.
+    /// Appends an item (an ID and an optional payload) to the batch frame of its kind. Items of one
+    /// kind stay in order, and all of them precede the next frame that `append` adds.
+    ///
+    /// - Returns: False if the item does not fit, and is left to the request's retry.
+    @discardableResult
     func add(
         _ header: @autoclosure () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
-        _ record: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
-    ) {
-        guard frames.count + FrameHeader.size + 8 + record.count <= limit else {
+        _ payload: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
+    ) -> Bool {
+        guard count + FrameHeader.size + 8 + payload.count <= limit else {
             dropped += 1
-            return
+            return false
         }
-        if let openFrame,
-            openFrame.header.kind != kind.rawValue
-                || frames.count - openFrame.mark > Self.maxBatchFrameSize
-        {
-            closeFrame()
-        }
+        if let openFrame, count - openFrame.mark > Self.maxBatchFrameSize { closeFrame() }
         if openFrame == nil { openFrame = (header(), frames.beginFrame()) }
-        let start = frames.prepare(8 + record.count).baseAddress.unsafelyUnwrapped
-        start.storeBytes(of: id.littleEndian, as: UInt64.self)
-        UnsafeMutableRawBufferPointer(start: start + 8, count: record.count).copyMemory(
-            from: record)
-        frames.commit(8 + record.count)
+        guard openFrame?.header.kind == kind.rawValue else {
+            addToSideFrame(header, kind, id, payload)
+            return true
+        }
+        frames.append(item: id, payload)
+        return true
     }
 
-    /// Size in bytes above which a batch frame takes no more items.
+    private func addToSideFrame(
+        _ header: () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
+        _ payload: UnsafeRawBufferPointer
+    ) {
+        let index = sideFrames.firstIndex { $0.header.kind == kind.rawValue } ?? sideFrames.count
+        if index == sideFrames.count { sideFrames.append(SideFrame(header())) }
+        let frame = sideFrames[index]
+        if frame.body.isEmpty {
+            frame.header = header()
+            sideBytes += FrameHeader.size
+        }
+        frame.body.append(item: id, payload)
+        sideBytes += 8 + payload.count
+    }
+
+    /// Size in bytes above which the batch frames that are being filled take no more items.
     private static let maxBatchFrameSize = 256 << 10
 
-    /// Ends the last batch frame, so that further items get a new header.
+    /// Ends the batch frames, so that further items get a new header.
     func closeFrame() {
         guard let (header, mark) = openFrame else { return }
         openFrame = nil
         let size = frames.count - mark - FrameHeader.size
-        guard compressor != nil, size >= BodyCompressor.threshold else {
-            return frames.endFrame(mark, header)
+        if compressor != nil, size >= BodyCompressor.threshold {
+            let body = Array(frames.readable[(mark + FrameHeader.size)...])
+            frames.truncate(to: mark)
+            body.withUnsafeBytes { appendFrame(header, $0) }
+        } else {
+            frames.endFrame(mark, header)
         }
-        let body = Array(frames.readable[(mark + FrameHeader.size)...])
-        frames.truncate(to: mark)
-        _ = append(header, body)
+        guard sideBytes > 0 else { return }
+        for frame in sideFrames where !frame.body.isEmpty {
+            appendFrame(frame.header, UnsafeRawBufferPointer(frame.body.readable))
+        }
+        removeSideItems()
+    }
+
+    private func removeSideItems() {
+        for frame in sideFrames {
+            frame.body.removeAll()
+            frame.body.shrink(keeping: 64 << 10)
+        }
+        sideBytes = 0
     }
 
     /// Appends a frame. Returns false if it does not fit, in which case it is definitely not sent.
@@ -77,15 +116,18 @@ package final class Outbox {
             dropped += 1
             return false
         }
+        body.withUnsafeBytes { appendFrame(header, $0) }
+        return true
+    }
+
+    private func appendFrame(_ header: FrameHeader, _ body: UnsafeRawBufferPointer) {
         guard let compressor, body.count >= BodyCompressor.threshold else {
-            frames.appendFrame(header, body: body)
-            return true
+            return frames.appendFrame(header, body: body)
         }
         let start = frames.count
-        body.withUnsafeBytes { frames.appendFrame(header, body: $0, compressor: compressor) }
+        frames.appendFrame(header, body: body, compressor: compressor)
         compressed.before += UInt64(body.count)
         compressed.after += UInt64(frames.count - start - FrameHeader.size)
-        return true
     }
 
     /// Records that the connection cannot take more data; frames stay buffered until the next
@@ -114,5 +156,17 @@ package final class Outbox {
         openFrame = nil
         isBlocked = false
         frames.removeAll()
+        removeSideItems()
+    }
+}
+
+extension IOBuffer {
+    @inline(__always)
+    fileprivate mutating func append(item id: UInt64, _ payload: UnsafeRawBufferPointer) {
+        let start = prepare(8 + payload.count).baseAddress.unsafelyUnwrapped
+        start.storeBytes(of: id.littleEndian, as: UInt64.self)
+        UnsafeMutableRawBufferPointer(start: start + 8, count: payload.count).copyMemory(
+            from: payload)
+        commit(8 + payload.count)
     }
 }

@@ -18,7 +18,11 @@ package struct PeerTable {
     /// Whether the peer is connected and not dead or departed. Requests to an unreachable peer fail
     /// immediately (rule W5).
     func isReachable(_ id: NodeID) -> Bool {
-        position(of: id).map { all[$0].isReachable } ?? false
+        position(of: id).map(isReachable(at:)) ?? false
+    }
+
+    func isReachable(at index: Int) -> Bool {
+        all[index].isConnected && all[index].liveness != .dead && all[index].liveness != .left
     }
 
     /// Whether frames are waiting in the peer's outbox because its connection is backed up.
@@ -32,6 +36,11 @@ package struct PeerTable {
     func acceptsBatches(at index: Int) -> Bool {
         all[index].isConnected && all[index].liveness != .dead && all[index].liveness != .left
             && all[index].protocolVersion >= 2 && all[index].outbox.hasCapacity
+    }
+
+    /// Whether the peer at `index` accepts batch frames, including those of atomic commands.
+    func acceptsPaxosBatches(at index: Int) -> Bool {
+        all[index].protocolVersion >= ProtocolVersion.paxosBatches && acceptsBatches(at: index)
     }
 
     /// Whether the peer at `index` is unreachable, is suspected by gossip or has an open circuit

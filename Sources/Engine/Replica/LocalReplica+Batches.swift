@@ -99,7 +99,7 @@ extension LocalReplica {
             let version = reply.version
             withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
             {
-                outbox.add(
+                _ = outbox.add(
                     context.header(of: .versionBatchReply, timestamp: timestamp),
                     .versionBatchReply, id, $0)
             }

@@ -12,19 +12,27 @@ extension LocalReplica {
         _ promise: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ partition: Partition,
         _ context: inout NodeContext
     ) -> Bool {
-        let ballot = promise.ballot
         guard context.isOwner(of: partition) else { return true }
+        let hash = store.hash(of: key, partition: partition)
+        let stored = readReply(key, store.read(key, hash), partition, context).version
+        return handlePrepare(promise, on: Key(Array(key)), hash, holding: stored, &context)
+    }
+
+    /// Handles Paxos phase 1 on an owner whose read reply for the key has the version `stored`.
+    mutating func handlePrepare(
+        _ promise: PaxosPrepareMessage, on key: Key, _ hash: KeyHash, holding stored: Version,
+        _ context: inout NodeContext
+    ) -> Bool {
+        let ballot = promise.ballot
         // Checking a transaction's first ballot keeps it from reading on both sides of a flush.
         let firstBallot = promise.transaction?.ballot ?? ballot
         guard context.clock.observe(ballot.clock, at: context.now.wall),
-            !flushFences.isRaised(at: context.now.instant),
-            ballot.clock > readReply(key, partition, context).version.clock,
-            firstBallot.clock > horizons.horizon(of: partition)
+            !flushFences.isRaised(at: context.now.instant), ballot.clock > stored.clock,
+            firstBallot.clock > horizons.horizon(of: hash.partition)
         else { return false }
-        guard partitions.countsForQuorum(partition) else { return true }
+        guard partitions.countsForQuorum(hash.partition) else { return true }
         guard context.configuration.plantedBug != .forgottenPromises else { return true }
-        let hash = store.hash(of: key, partition: partition)
-        return recordPromise(promise, on: Key(Array(key)), hash, context)
+        return recordPromise(promise, on: key, hash, context)
     }
 
     /// Returns `.promised` if the outstanding promise blocks the record, or nil if the record can

@@ -250,7 +250,7 @@ extension LocalReplica {
             return false
         }
         // A single node logs no promise, because no peer could rely on it after a restart.
-        if context.isSoleOwner { return true }
+        if context.isSoleOwner || !isPersistent { return true }
         if persistence.append(.promise(ballot, key, transaction: transaction), to: &store) {
             return true
         }

@@ -24,6 +24,15 @@ extension Node {
                 setting: key, hash, to: value, expiry: expiry, level: level, id, &context)
     }
 
+    /// Submits a write of one key. The caller has checked `canAcceptRequests` and must call
+    /// `endBatch`, which starts the Paxos rounds of all submitted commands together.
+    ///
+    /// - Parameter isFollowed: Whether the connection's next command has the same key.
+    package mutating func submit(_ request: Request, _ id: RequestID, isFollowed: Bool) {
+        handleRequest(request, id, deadline: nil, isHeld: isFollowed)
+        dispatchEvents()
+    }
+
     /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
     /// keys that match a pattern, with an effect that asks the runtime to list them.
     package mutating func run(_ transaction: Transaction, _ request: RequestID) {

@@ -91,7 +91,8 @@ extension Node {
         _ command: AtomicCommand, on key: Key, to estimate: inout ReplyBudget.Estimate
     ) {
         guard
-            replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty
+            replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty,
+            !command.isWriteCommand
         else { return }
         for command in command.batchedCommands ?? [command] {
             guard let extent = ReadExtent(of: command) else { continue }

@@ -4,14 +4,16 @@ import GrepvineStorage
 
 /// Validation and dispatch of client requests from all front ends.
 extension Node {
-    mutating func handleRequest(_ request: Request, _ id: RequestID, deadline: Duration?) {
+    /// - Parameter isHeld: Whether a command on the same key follows, for which this one waits.
+    mutating func handleRequest(
+        _ request: Request, _ id: RequestID, deadline: Duration?, isHeld: Bool = false
+    ) {
         switch request {
         case .grepNext, .grepCancel: break
         default: if id.session != RequestID.jobSession { context.metrics.requests += 1 }
         }
-        let end =
-            context.now.instant
-            + min(deadline ?? .seconds(3600), context.timeouts.operation)
+        var end = context.operationDeadline
+        if let deadline { end = min(end, context.now.instant + deadline) }
         guard let key = request.orderedKey else {
             return start(request, id, deadline: deadline)
         }
@@ -19,7 +21,8 @@ extension Node {
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
         guard
             context.replies.order.admit(
-                id.keyOrderTicket, request, id, deadline: end, hasClientDeadline: deadline != nil)
+                id.keyOrderTicket, request, id, deadline: end, hasClientDeadline: deadline != nil,
+                isHeld: isHeld)
         else { return }
         start(request, id, after: .zero, until: end)
     }
@@ -87,9 +90,16 @@ extension Node {
                 validate(retrying, keepingExpiry: false, id)
             else { return }
             let level = level ?? context.configuration.writeConsistency
+            let purpose = PendingRead.Purpose.delete(id, level, retrying: retrying)
+            guard level == .quorum else {
+                return reads.read(
+                    key, level: level, atLeast: written, purpose: purpose, deadline: end, &context,
+                    &replica)
+            }
             reads.read(
-                key, level: level, atLeast: written,
-                purpose: .delete(id, level, retrying: retrying), deadline: end, &context, &replica)
+                QuorumReadRequest(
+                    key: key, ballot: nil, purpose: purpose, atLeast: written, deadline: end),
+                &context, &replica)
         case .expire(let key, let expiration, let level):
             guard validate(key, id), context.requireClusterTime(id) else { return }
             let level = level ?? context.configuration.writeConsistency
@@ -100,7 +110,7 @@ extension Node {
         case .atomic(let key, let command):
             guard validate(key, id) else { return }
             // Otherwise the script would be forwarded to a proposer that may have an engine.
-            if context.configuration.scriptEngine == nil, command.isScript {
+            if command.isScript, context.configuration.scriptEngine == nil {
                 return context.reply(.atomic(.error(ScriptError.noEngine), .zero), to: id)
             }
             if let read = CollectionPageRequest(command), context.isOwner(of: Partition(of: key)),
@@ -113,7 +123,8 @@ extension Node {
                 return context.reply(.atomic(page, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
-            let more = command.isBatchable ? takeCommands(toBatchWith: command, key, id) : []
+            let mayBatch = context.replies.order.hasWaiting && command.isBatchable
+            let more = mayBatch ? takeCommands(toBatchWith: command, key, id) : []
             guard !more.isEmpty else {
                 return atomicCommands.execute(
                     command, on: key, .client(id), until: end, &context, &replica)
@@ -222,7 +233,7 @@ extension Node {
     }
 
     private mutating func validate(_ key: Key, _ id: RequestID) -> Bool {
-        if context.topology == nil {
+        if context.routes.maxOwnerCount == 0 {
             context.reply(.failure(notReadyFailure), to: id)
             return false
         }

@@ -57,13 +57,17 @@ struct PerKeySequencer {
     mutating func markBusy(_ queueID: UInt64) { busy.insert(queueID) }
 
     /// Returns true if the request may start now. Otherwise queues the request and returns false.
+    ///
+    /// - Parameter isHeld: Queues the request even if it could start, so that it forms one batch
+    ///   with the commands that follow it.
     mutating func admit(
         _ queueID: UInt64, _ request: Request, _ id: RequestID, deadline: Instant,
-        hasClientDeadline: Bool = false
+        hasClientDeadline: Bool = false, isHeld: Bool = false
     ) -> Bool {
-        guard !isIdle(queueID) else {
+        if isIdle(queueID) {
             markBusy(queueID)
-            return true
+            guard isHeld else { return true }
+            ready.append(queueID)
         }
         queues[queueID, default: RequestQueue()].waiting.append(
             QueuedRequest(
@@ -97,6 +101,9 @@ struct PerKeySequencer {
             queues.values[index].waiting[position].deadline = waiting.deadline + delay
         }
     }
+
+    /// Whether any request may be waiting for an earlier one.
+    var hasWaiting: Bool { !queues.isEmpty }
 
     /// Whether a queued request is ready to start.
     var hasReady: Bool { !ready.isEmpty }

@@ -34,7 +34,7 @@ extension RedisConnection {
             if queue.isEmpty, get(parsed, node: &node, output: &output) { return true }
             return begin(get: parsed, node: &node)
         }
-        guard let write = parseFastSet(parsed) else { return false }
+        guard let write = parseFastSet(parsed) else { return submitWrite(parsed, node: &node) }
         if queue.isEmpty, set(write, parsed, node: &node, output: &output) { return true }
         return begin(write, parsed, node: &node)
     }
@@ -124,7 +124,7 @@ extension RedisConnection {
         return true
     }
 
-    private func enqueue(
+    func enqueue(
         _ command: RESPCommand, _ number: Int, _ format: ReplyFormat, size: Int, node: inout Node
     ) {
         recordCall(number)

@@ -6,6 +6,12 @@ extension Membership {
 
     package func member(_ id: NodeID) -> MemberSnapshot? { table[id].map(view) }
 
+    /// Whether the member reports partitions that it is still recovering.
+    package func isRecovering(_ id: NodeID) -> Bool {
+        guard let index = table.index(of: id) else { return false }
+        return table.peers[index].versionedMetadata.metadata.recovering > 0
+    }
+
     package var identity: MemberIdentity {
         MemberIdentity(id: id, bootEpoch: localMember.state.bootEpoch)
     }

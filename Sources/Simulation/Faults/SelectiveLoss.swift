@@ -22,8 +22,10 @@ struct SelectiveLoss {
     func drops(_ frame: PeerMessageKind, from source: Int, to target: Int) -> Bool {
         switch kind {
         case .incomingWrites:
-            target == machine && [.write, .writeDelta, .writeBatch, .fetchReply].contains(frame)
-        case .outgoingWrites: source == machine && [.write, .writeDelta].contains(frame)
+            target == machine
+                && [.write, .writeDelta, .writeBatch, .acceptBatch, .fetchReply].contains(frame)
+        case .outgoingWrites:
+            source == machine && [.write, .writeDelta, .acceptBatch].contains(frame)
         case .topologies: target == machine && frame == .topology
         }
     }

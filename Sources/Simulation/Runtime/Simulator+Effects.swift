@@ -168,7 +168,7 @@ extension Simulator {
     private func isWrite(_ frame: [UInt8]) -> Bool {
         frame.withUnsafeBytes { bytes in
             guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
-            return [PeerMessageKind.write, .writeDelta, .writeBatch].contains(
+            return [PeerMessageKind.write, .writeDelta, .writeBatch, .acceptBatch].contains(
                 PeerMessageKind(rawValue: header.kind))
         }
     }

@@ -73,8 +73,12 @@ struct SetOptions {
     static func needsAtomicCommand(_ arguments: RESPArguments) -> Bool {
         guard arguments.count > 3 else { return false }
         return (3..<arguments.count).contains { index in
-            ["NX", "XX", "IFEQ", "GET", "KEEPTTL"].contains(option(arguments[index]))
+            atomicOptions.contains(RedisConnection.packed(arguments[index]))
         }
+    }
+
+    private static let atomicOptions = ["nx", "xx", "ifeq", "get", "keepttl"].map {
+        Array($0.utf8).withUnsafeBytes(RedisConnection.packed)
     }
 
     private static func option(_ argument: UnsafeRawBufferPointer) -> String {

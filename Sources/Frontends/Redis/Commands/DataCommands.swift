@@ -10,13 +10,16 @@ enum DataCommands {
         AtomicCommand.commands.map(spec(for:)) + TransactionContext.commands.map(spec(for:))
 
     private static func spec(for command: CommandDefinition) -> RESPCommandSpec {
-        let directHandler =
-            StringCommands.directHandlers[command.name]
-            ?? GenericCommands.directHandlers[command.name]
-        return RESPCommandSpec(
+        RESPCommandSpec(
             command.name, command.arity, command.group, command.summary,
             write: command.isWrite, keys: command.keys.keySpec,
-            directHandler ?? { execute($0, $1, isWrite: command.isWrite, node: &$2, output: $3) })
+            directHandler(of: command.name)
+                ?? { execute($0, $1, isWrite: command.isWrite, node: &$2, output: $3) })
+    }
+
+    /// The handler of a command that is not always an atomic command or an evaluated read.
+    static func directHandler(of name: String) -> RESPCommandSpec.Handler? {
+        StringCommands.directHandlers[name] ?? GenericCommands.directHandlers[name]
     }
 
     private static func spec(for command: MultiKeyCommand) -> RESPCommandSpec {
@@ -52,18 +55,17 @@ enum DataCommands {
         _ client: RedisCommandContext, _ arguments: RESPArguments, isWrite: Bool, node: inout Node,
         output: borrowing IOBuffer
     ) {
-        var argv = [Array(arguments[0]).map { (65...90).contains($0) ? $0 | 0x20 : $0 }]
-        argv += (2..<max(2, arguments.count)).map { Array(arguments[$0]) }
-        let atomicCommand = AtomicCommand(argv)
+        let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
+        let atomicCommand = AtomicCommand(named: name, arguments)
         let needsPaxos =
             isWrite
             || elementReadCommands.contains(atomicCommand.name)
                 && node.mayBeChunked(arguments[1], readBy: client.id)
-        let writeFormat: ReplyFormat =
-            atomicCommand.nullEncoding == .array ? .nullableArray : .commandReply
         let pendingCommand = PendingCommand(
             needsPaxos ? .atomic(atomicCommand, key: 1) : .get,
-            isWrite ? writeFormat : .readCommand(atomicCommand, of: Key(Array(arguments[1]))),
+            isWrite
+                ? atomicCommand.writeFormat
+                : .readCommand(atomicCommand, of: Key(Array(arguments[1]))),
             requestCount: 1)
         client.submit(pendingCommand, arguments, node: &node, output: output)
     }

@@ -8,6 +8,9 @@ package enum ProtocolVersion {
     /// The first version that can change a cluster's members and settings.
     package static let rebalancing: UInt16 = 8
 
+    /// The first version with batch frames for forwarded commands and Paxos rounds.
+    package static let paxosBatches: UInt16 = 8
+
     /// Returns the highest version in both ranges, or nil if the ranges do not overlap.
     package static func common(
         _ ours: ClosedRange<UInt16>, _ theirs: ClosedRange<UInt16>

@@ -1,0 +1,140 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Applies the commands of a Paxos round (design decision 0090).
+///
+/// The proposer applies them to its own copy before phase 1, which shows whether the round needs a
+/// promise. If phase 1 returns the same version, that result stands and the commands run only once.
+extension AtomicCommandCoordinator {
+    /// Predicts from the local copy whether the batch will change the key, and so needs a promise.
+    /// A wrong prediction costs one round trip.
+    mutating func predictsWrite(
+        _ queue: CommandQueue, _ round: CommandQueue.Round, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        let mayWrite = round.batch.contains(where: \.command.mayWrite)
+        guard mayKeepLocalCopy(for: queue, context, replica),
+            let copy = replica.localCopy(of: queue.key, queue.hash, &context)
+        else { return mayWrite }
+        round.localCopy = copy
+        defer { localCopyBytes += round.localCopyBytes }
+        if case .value(let record) = copy { round.localCopyBytes = record.value.count }
+        guard mayWrite else { return false }
+        guard round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize else {
+            return true
+        }
+        let result = evaluate(round, on: queue.key, copy, &context, &replica)
+        // A short command such as SETRANGE can have a large result.
+        let size = (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
+        round.localCopyBytes += round.replies.reduce(size) { $0 + $1.footprint }
+        round.evaluation = result
+        return result.hasChanged || result.after?.missingChunks.isEmpty == false
+            || round.batch.contains(where: \.command.isNoOp)
+    }
+
+    /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
+    private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
+
+    private func mayKeepLocalCopy(
+        for queue: CommandQueue, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        guard localCopyBytes < context.limits.maxPendingBytes / 8 else { return false }
+        return !replica.store.hasLargeRecords
+            || queue.key.bytes.withUnsafeBytes {
+                replica.store.find($0, queue.hash)?.valueLength ?? 0 <= Self.maxLocalCopySize
+            }
+    }
+
+    /// Discards the round's local copy. Returns the result of the commands on it, if phase 1 has
+    /// returned the same record.
+    mutating func takeEvaluation(
+        of round: CommandQueue.Round, matching outcome: ReadCoordinator.Outcome
+    ) -> CommandQueue.Evaluation? {
+        localCopyBytes -= round.localCopyBytes
+        (round.localCopy, round.localCopyBytes) = (nil, 0)
+        guard let result = round.evaluation.take(), result.version == outcome.storedVersion else {
+            return nil
+        }
+        // A value and its expired form have the same version.
+        let hasValue = if case .value = outcome { true } else { false }
+        return hasValue == (result.before != nil) ? result : nil
+    }
+
+    /// Applies the round's commands to the outcome of a read, and stores their replies.
+    mutating func evaluate(
+        _ round: CommandQueue.Round, on key: Key, _ outcome: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> CommandQueue.Evaluation {
+        var value: StoredValue?
+        if case .value(let record) = outcome { value = StoredValue(record) }
+        if !round.chunks.loaded.isEmpty { value?.loadedChunks = round.chunks.loaded }
+        var result = CommandQueue.Evaluation(
+            version: outcome.storedVersion, before: value,
+            after: round.chunks.isEvicted ? nil : value)
+        round.replies.removeAll(keepingCapacity: true)
+        result.hasChanged = apply(
+            round.batch, on: key, to: &result.after, result.version, replies: &round.replies,
+            &context, &replica)
+        return result
+    }
+
+    /// Returns whether the commands have changed the value.
+    private mutating func apply(
+        _ batch: [QueuedCommand], on key: Key, to value: inout StoredValue?, _ version: Version,
+        replies: inout [CommandReply], _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        var commandContext = AtomicCommand.Context(
+            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version
+        ).on(key)
+        let before = value
+        var missingChunks = StoredValue.MissingChunkCollector(value)
+        var localChunks: LocalChunkReader?
+        value?.prepare(forCommands: batch.count)
+        var replySize = 0
+        // A round writes even if its changes cancel out, because only a write lets the replicas
+        // reject a forwarded command that has been retried elsewhere (rule C6).
+        let mayCancelOut = batch.count > 1 && batch.contains(where: \.isForwarded)
+        let prepared = mayCancelOut ? value : nil
+        var hasChanged = false
+        for queued in batch {
+            // Comparing with `prepared` first is cheap while both have the same representation.
+            if mayCancelOut, !hasChanged { hasChanged = value != prepared && value != before }
+            // The remaining commands run in a later round, after these replies have been sent.
+            replySize += replies.last?.footprint ?? 0
+            guard replySize < context.limits.maxUnencodedReplyBytes else { break }
+            let command = queued.command
+            if let read = CollectionPageRequest(command) {
+                // This collection read is concurrent with the other commands of the batch, so it
+                // may see the value from before any of them ran.
+                var source = before
+                replies.append(reply(to: read, on: key, from: &source, version, &context))
+                missingChunks.collect(from: &source)
+                continue
+            }
+            commandContext.microseconds = microseconds(at: context.now.wall)
+            if command.hasVersionCondition, value != before { commandContext.version = nil }
+            if command.isScript {
+                replies.append(
+                    command.runScript(on: key, value: &value, commandContext, &context, &replica))
+            } else {
+                replies.append(
+                    command.apply(to: &value, of: key, commandContext, &localChunks, replica.store))
+            }
+            missingChunks.collect(from: &value)
+            // The round's version becomes this command's ETag, so no other change may follow.
+            if command.hasPrecondition, replies.last != .null { break }
+        }
+        if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
+        guard !missingChunks.rollBackIfNeeded(&value) else { return false }
+        // WATCH pairs this reply with the round's version, so both must describe the final value.
+        // The commands of a batch are concurrent, so any of them may be ordered last.
+        for index in replies.indices
+        where batch[index].command.isWatch {
+            replies[index] = .integer(value == nil ? 0 : 1)
+        }
+        // Encode the value once, for both the comparison and the write.
+        value?.cacheEncoding()
+        return hasChanged || value != before
+    }
+}

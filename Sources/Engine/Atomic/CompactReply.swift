@@ -1,0 +1,62 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The encoding of a scalar reply to a command from a `forwardBatch`: a tag, the version, and an
+/// 8-byte integer or a string if the tag calls for one. Other responses are msgpack arrays, whose
+/// first byte is never a tag.
+struct CompactReply {
+    private enum Tag: UInt8 {
+        case ok = 1
+        case null, integer, bytes
+    }
+
+    private let tag: Tag
+    private let reply: CommandReply
+    private let version: Version
+    /// The size of the encoding in bytes.
+    let size: Int
+
+    private static let headerSize = 17
+
+    /// Returns nil if the reply has no compact encoding.
+    init?(_ reply: CommandReply, _ version: Version) {
+        switch reply {
+        case .ok: (tag, size) = (.ok, Self.headerSize)
+        case .null: (tag, size) = (.null, Self.headerSize)
+        case .integer: (tag, size) = (.integer, Self.headerSize + 8)
+        case .bytes(let bytes) where bytes.count <= ReplyCache.maxReplySize - Self.headerSize:
+            (tag, size) = (.bytes, Self.headerSize + bytes.count)
+        default: return nil
+        }
+        (self.reply, self.version) = (reply, version)
+    }
+
+    func write(to writer: inout ByteWriter) {
+        writer.write(tag.rawValue)
+        writer.write(version.clock.rawValue, version.origin)
+        switch reply {
+        case .integer(let number): writer.write(UInt64(bitPattern: number))
+        case .bytes(let bytes): writer.write(raw: bytes)
+        default: break
+        }
+    }
+
+    /// Decodes a response in either encoding; nil if it is malformed.
+    static func response(decoding bytes: UnsafeRawBufferPointer) -> Response? {
+        guard let tag = bytes.first.flatMap(Tag.init(rawValue:)) else {
+            return try? Response(decoding: bytes)
+        }
+        guard bytes.count >= headerSize else { return nil }
+        let version = bytes.version(at: 1)
+        switch (tag, bytes.count - headerSize) {
+        case (.ok, 0): return .atomic(.ok, version)
+        case (.null, 0): return .atomic(.null, version)
+        case (.integer, 8):
+            return .atomic(.integer(Int64(bitPattern: bytes.word(at: headerSize))), version)
+        case (.bytes, _):
+            let value = UnsafeRawBufferPointer(rebasing: bytes[headerSize...])
+            return .atomic(.bytes(Array(value)), version)
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,25 @@
+import GrepvineDistCore
+
+/// The steps of atomic commands that the node runs for many keys at once.
+extension Node {
+    /// Starts the next Paxos round of every key that is ready for one.
+    mutating func startRounds() {
+        let ready = atomicCommands.queues.takeReady()
+        for position in ready.indices {
+            let queue = atomicCommands.queues.queue(position, of: ready, replica.store)
+            if let read = atomicCommands.startRound(of: queue, &context, &replica) {
+                reads.read(read, &context, &replica)
+            }
+            dispatchEvents()
+        }
+        atomicCommands.queues.recycle(ready)
+    }
+
+    /// Handles the forwarded commands whose replies are overdue.
+    mutating func checkForwardedCommands() {
+        for id in atomicCommands.forwarded.takeDue(at: context.now.instant) {
+            atomicCommands.handleForwardTimer(id, &context, &replica)
+            dispatchEvents()
+        }
+    }
+}

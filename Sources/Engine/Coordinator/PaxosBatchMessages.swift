@@ -1,0 +1,105 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+// The batch messages of Paxos rounds (design decision 0090). Each item starts with its 8-byte
+// request ID. Replicas answer them as they answer `versionBatch` and `writeBatch`.
+
+/// `prepareBatch`: requests a promise and the stored version for each of a list of keys.
+enum PrepareBatchMessage: PeerMessage {
+    static let kind = PeerMessageKind.prepareBatch
+
+    /// The part of an item that follows the length-prefixed key: the ballot, a flag, and the
+    /// transaction's ID if the flag is 1.
+    struct Suffix {
+        let prepare: PaxosPrepareMessage
+
+        init(_ prepare: PaxosPrepareMessage) { self.prepare = prepare }
+
+        init?(from reader: inout BatchItemReader) {
+            guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1 else {
+                return nil
+            }
+            var transaction: CommitRecord.ID?
+            if flag == 1 {
+                guard let packed = reader.word(), let first = reader.version(),
+                    let id = CommitRecord.ID(packed: packed, ballot: first)
+                else { return nil }
+                transaction = id
+            }
+            prepare = PaxosPrepareMessage(ballot, for: transaction)
+        }
+
+        var size: Int { prepare.transaction == nil ? 17 : 41 }
+
+        /// Writes `size` bytes.
+        func write(at start: UnsafeMutableRawPointer) {
+            func store(_ word: UInt64, _ offset: Int) {
+                start.storeBytes(of: word.littleEndian, toByteOffset: offset, as: UInt64.self)
+            }
+            store(prepare.ballot.clock.rawValue, 0)
+            store(prepare.ballot.origin, 8)
+            (start + 16).storeBytes(of: prepare.transaction == nil ? 0 : 1, as: UInt8.self)
+            guard let transaction = prepare.transaction else { return }
+            store(transaction.packed, 17)
+            store(transaction.ballot.clock.rawValue, 25)
+            store(transaction.ballot.origin, 33)
+        }
+    }
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        node.replica.handlePrepareBatch(
+            body, from: envelope.sender, epoch: envelope.header.epoch, &node.context)
+    }
+}
+
+/// `acceptBatch`: records for a replica to store, each under the ballot that is its version.
+enum AcceptBatchMessage: PeerMessage {
+    static let kind = PeerMessageKind.acceptBatch
+
+    /// The part of an item that follows the record: the admission (1 byte), and the replies to
+    /// forwarded commands with a 4-byte length.
+    struct Suffix {
+        let admission: WriteAdmission
+        let replies: UnsafeRawBufferPointer
+
+        init(_ admission: WriteAdmission, replies: UnsafeRawBufferPointer) {
+            (self.admission, self.replies) = (admission, replies)
+        }
+
+        init?(from reader: inout BatchItemReader) {
+            guard let admission = reader.byte().flatMap(WriteAdmission.init(rawValue:)),
+                let replies = reader.string()
+            else { return nil }
+            self.init(admission, replies: replies)
+        }
+
+        /// Reads the suffix that follows a record in a valid item.
+        init(after record: RecordView) {
+            let start = record.start + record.size
+            let count = UInt32(littleEndian: (start + 1).loadUnaligned(as: UInt32.self))
+            self.init(
+                WriteAdmission(rawValue: start.load(as: UInt8.self)) ?? .ordinary,
+                replies: UnsafeRawBufferPointer(start: start + 5, count: Int(count)))
+        }
+
+        var size: Int { 5 + replies.count }
+
+        /// Writes `size` bytes.
+        func write(at start: UnsafeMutableRawPointer) {
+            start.storeBytes(of: admission.rawValue, as: UInt8.self)
+            (start + 1).storeBytes(of: UInt32(replies.count).littleEndian, as: UInt32.self)
+            UnsafeMutableRawBufferPointer(start: start + 5, count: replies.count).copyMemory(
+                from: replies)
+        }
+    }
+
+    static func receive(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    ) -> Bool {
+        node.replica.handleAcceptBatch(
+            body, from: envelope.sender, epoch: envelope.header.epoch, &node.context)
+    }
+}

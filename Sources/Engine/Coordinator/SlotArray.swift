@@ -1,0 +1,22 @@
+/// An array whose positions are reused. It holds the parts of fast-path requests that contain
+/// references, so that the requests themselves stay cheap to copy.
+struct SlotArray<Element> {
+    typealias Index = Int32
+
+    private var elements: [Element?] = []
+    private var free: [Index] = []
+
+    mutating func insert(_ element: consuming Element) -> Index {
+        guard let index = free.popLast() else {
+            elements.append(element)
+            return Index(elements.count - 1)
+        }
+        elements[Int(index)] = element
+        return index
+    }
+
+    mutating func take(_ index: Index) -> Element? {
+        free.append(index)
+        return elements[Int(index)].take()
+    }
+}

@@ -1,0 +1,160 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// The writes that follow a quorum read: Paxos phase 2, and the tombstones of deletes (design
+/// decision 0090). They share the fast path with SET.
+extension WritePath {
+    mutating func write(
+        _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if begin(request, &context, &replica) { return }
+        let record = request.record
+        let partition = Partition(of: record.key)
+        let owners = context.topology?.owners(of: partition) ?? []
+        let coordinator = WriteCoordinator(
+            owners: owners, isJoint: context.isJoint(partition), level: request.level,
+            version: record.version, versionSource: .existing,
+            deferredLocal: request.isSingleRecord && owners.count > 1 ? context.id : nil)
+        write(
+            PendingWrite(
+                coordinator: coordinator, record: record.encoded(), partition: partition,
+                purpose: request.purpose, deadline: context.operationDeadline,
+                startedAt: context.now.instant, ballot: record.version,
+                forwardedReplies: request.replies, admission: request.admission,
+                reservedOn: request.reservedOn, deltaBase: request.deltaBase),
+            &context, &replica)
+    }
+
+    /// Starts phase 2 on the fast path. Returns false, without side effects, if it must take the
+    /// general path.
+    private mutating func begin(
+        _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        guard request.level == .quorum, request.reservedOn.isEmpty,
+            request.replies.count <= Self.maxFastPathValueSize,
+            !mayBeSentAsDelta(request, context, replica)
+        else { return false }
+        let end = context.operationDeadline
+        let hasBegun = request.record.withSource(in: replica.store) { source, hash in
+            request.replies.withUnsafeBytes { replies in
+                begin(
+                    source, hash, .none, until: end, usesFastReply: false,
+                    accept: AcceptBatchMessage.Suffix(request.admission, replies: replies),
+                    defersLocalWrite: request.isSingleRecord, &context)
+            }
+        }
+        guard hasBegun else { return false }
+        let index = fastPath.indices.upperBound - 1
+        fastPath[index].role = .accept(purpose: purposes.insert(request.purpose))
+        if !request.isSingleRecord { storeLocally(index, &context, &replica) }
+        return true
+    }
+
+    /// Whether the record has a base and is large enough for a `WriteDeltaMessage`, which only the
+    /// general path sends.
+    private func mayBeSentAsDelta(
+        _ request: AcceptRequest, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        let size = request.record.value.count
+        return size >= context.limits.minDeltaSize && size / 2 > request.deltaBase.bytes.count
+            && replica.store.find(request.deltaBase)?.isTombstone == false
+    }
+
+    /// Stores a write in the local replica, if this node is an owner, before the others reply.
+    private mutating func storeLocally(
+        _ index: Int, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let write = fastPath[index]
+        let partition = write.hash.partition
+        guard context.isOwner(of: partition) else { return }
+        let reply = replica.merge(RecordView(start: fastPath.start(of: index)), of: write, &context)
+        guard case .accepted = reply else {
+            let id = fastPath.id(at: index)
+            handleWriteReply(reply, of: id, from: context.id, &context, &replica)
+            return
+        }
+        // There is another owner, so this acknowledgement is not a quorum.
+        let local = context.routes.owner(write.owners - 1, of: partition)
+        _ = fastPath[index].recordAck(from: local.preference)
+    }
+
+    /// Starts the write of a delete's tombstone on the fast path. Returns false, without side
+    /// effects, if it must take the general path.
+    mutating func begin(
+        deleting key: Key, under version: Version, existed: Bool, _ id: RequestID,
+        until end: Instant, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        let hasBegun = Record.tombstone(key, version).withSource(in: replica.store) {
+            begin($0, $1, id, until: end, usesFastReply: false, &context)
+        }
+        if hasBegun { fastPath[fastPath.indices.upperBound - 1].role = .delete(existed: existed) }
+        return hasBegun
+    }
+
+    /// Reports that a fast-path write has reached its quorum.
+    mutating func report(_ write: PendingFastWrite, _ context: inout NodeContext) {
+        let purpose = takePurpose(of: write)
+        if case .cleanup = purpose { return }
+        guard case .client(let request, let existed) = purpose else {
+            let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
+            return context.events.append(.writeFinished(purpose, write.hash.partition, outcome))
+        }
+        context.metrics.writes += 1
+        let receipt = WriteReceipt(
+            version: write.version, acks: write.requiredAcks, owners: write.owners,
+            existed: existed)
+        context.reply(.written(receipt), to: request)
+    }
+
+    /// Returns the purpose of a write that is about to be reported or to leave the fast path.
+    mutating func takePurpose(of write: PendingFastWrite) -> PendingWrite.Purpose {
+        switch write.role {
+        case .set: .client(write.request, existed: true)
+        case .delete(let existed): .client(write.request, existed: existed)
+        case .accept(let index): (write.hasReplied ? nil : purposes.take(index)) ?? .cleanup
+        }
+    }
+}
+
+extension PendingFastWrite.Role {
+    var versionSource: WriteCoordinator.VersionSource {
+        switch self {
+        case .set: .localClock
+        case .delete: .aboveQuorum
+        case .accept: .existing
+        }
+    }
+}
+
+extension LocalReplica {
+    /// Merges the record of a fast-path write that this node coordinates.
+    @inline(__always)
+    mutating func merge(
+        _ record: RecordView, of write: PendingFastWrite, _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        switch write.role {
+        case .set: mergeOwn(record, write.hash, &context)
+        case .delete: merge(record, write.hash, expected: nil, ballot: nil, &context)
+        case .accept:
+            accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, &context)
+        }
+    }
+}
+
+extension Record {
+    fileprivate func withSource(
+        in store: borrowing RecordStore, _ body: (RecordWriter.Source, KeyHash) -> Bool
+    ) -> Bool {
+        key.bytes.withUnsafeBytes { key in
+            value.withUnsafeBytes { value in
+                let partition = Slot(of: key.bytes).partition
+                let source = RecordWriter.Source(
+                    key: key, version: version, kind: kind, expiry: expiry,
+                    contentType: contentType, partition: partition, value: value)
+                return body(source, store.hash(of: key, partition: partition))
+            }
+        }
+    }
+}

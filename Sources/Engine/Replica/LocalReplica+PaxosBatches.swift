@@ -1,0 +1,111 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+
+/// Batched frames, which carry the prepares or accepts of many Paxos rounds (design decision 0090).
+extension LocalReplica {
+    /// Serves a batch of prepares. The versions of the promised keys are returned in one batch. Any
+    /// other item gets an empty `readReply`, after which the proposer repeats it on the general
+    /// path. Returns false if the frame is malformed.
+    mutating func handlePrepareBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext
+    ) -> Bool {
+        guard let peerIndex = context.peers.position(of: peer) else { return true }
+        let outbox = context.peers.all[peerIndex].outbox
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        var reader = BatchItemReader(body)
+        while reader.remaining > 0 {
+            guard let id = reader.word() else { return false }
+            let start = reader
+            guard let key = reader.key(), PrepareBatchMessage.Suffix(from: &reader) != nil else {
+                return false
+            }
+            let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
+            batch.append(
+                id, RecordStore.Prefetch(hash, for: .version), bytes: reader.bytes(since: start))
+        }
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: store)
+            var item = BatchItemReader(bytes)
+            guard let key = item.key(), let suffix = PrepareBatchMessage.Suffix(from: &item),
+                context.admits(epoch: epoch, for: hash.partition),
+                let version = promise(suffix.prepare, on: key, hash, &context)
+            else {
+                _ = context.send(ReadReplyMessage(nil), id, to: peer)
+                continue
+            }
+            withUnsafeBytes(of: (version.clock.rawValue.littleEndian, version.origin.littleEndian))
+            { _ = outbox.add(context.header(of: .versionBatchReply), .versionBatchReply, id, $0) }
+        }
+        return true
+    }
+
+    /// Makes a promise that counts towards a quorum, and returns the key's version. Returns nil if
+    /// the prepare is rejected or has to wait, or if this replica is recovering or not an owner.
+    mutating func promise(
+        _ prepare: PaxosPrepareMessage, on key: UnsafeRawBufferPointer, _ hash: KeyHash,
+        sharing keyStorage: Key? = nil, _ context: inout NodeContext
+    ) -> Version? {
+        guard context.isOwner(of: hash.partition), !mustWait(prepare, hash) else { return nil }
+        let reply = readReply(key, store.read(key, hash), hash.partition, context)
+        guard !reply.isRecovering,
+            handlePrepare(
+                prepare, on: keyStorage ?? Key(Array(key)), hash, holding: reply.version, &context)
+        else { return nil }
+        return reply.version
+    }
+
+    /// Merges a batch of accepts. Accepted records are acknowledged in one batch, and the others
+    /// individually. Returns false if the frame is malformed.
+    mutating func handleAcceptBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext
+    ) -> Bool {
+        guard let peerIndex = context.peers.position(of: peer) else { return true }
+        let outbox = context.peers.all[peerIndex].outbox
+        var batch = spareBatch.take()
+        defer { spareBatch = batch }
+        var reader = BatchItemReader(body)
+        while reader.remaining > 0 {
+            guard let id = reader.word(), let record = reader.record(),
+                AcceptBatchMessage.Suffix(from: &reader) != nil
+            else { return false }
+            batch.append(
+                id, RecordStore.Prefetch(store.hash(of: record), for: .write),
+                bytes: UnsafeRawBufferPointer(start: record.start, count: record.size))
+        }
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: store)
+            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
+            let suffix = AcceptBatchMessage.Suffix(after: record)
+            let reply =
+                context.admits(epoch: epoch, for: hash.partition)
+                ? accept(record, hash, suffix.admission, replies: suffix.replies, &context)
+                : .notOwner(epoch: context.epoch)
+            if case .accepted = reply {
+                outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
+            } else {
+                _ = context.send(WriteReplyMessage(reply), id, to: peer)
+            }
+        }
+        return true
+    }
+
+    /// Handles Paxos phase 2 for a record whose version is its ballot.
+    ///
+    /// - Parameter replies: The replies to forwarded commands. The proposer does not cache its own.
+    mutating func accept(
+        _ record: RecordView, _ hash: KeyHash, _ admission: WriteAdmission,
+        replies: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
+        _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        guard context.clock.observe(record.clock, at: context.now.wall) else {
+            return .refused(.clockSkew)
+        }
+        if let rejection = cacheReplies(replies, of: record, context) { return rejection }
+        return merge(
+            record, hash, expected: nil, ballot: record.version, admission: admission, &context)
+    }
+}
