@@ -1,10 +1,11 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 
 /// Replies to clients that the runtime has not yet taken, and the state that keeps each
 /// connection's requests on the same key in order.
 package struct ClientReplies: ~Copyable {
-    /// Replies to fast-path GETs and SETs.
+    /// Replies to fast-path reads and SETs.
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = PerKeySequencer()
@@ -35,7 +36,7 @@ package struct ClientReplies: ~Copyable {
         effects.append(.reply(response, id))
     }
 
-    /// Adds a fast-path reply without a value: a successful SET, or a GET of a missing key.
+    /// Adds a fast-path reply without a value: a successful SET, or a read of a missing key.
     mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
     {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
@@ -44,11 +45,11 @@ package struct ClientReplies: ~Copyable {
         fastPath.append(kind, to: id)
     }
 
-    /// Adds the fast-path reply to a GET that found a value.
-    mutating func add(value: UnsafeRawBufferPointer, to id: RequestID) {
+    /// Adds the fast-path reply to a read that found a value.
+    mutating func add(_ record: RecordView, to id: RequestID) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
-        budget.release(id, replySize: value.count)
-        fastPath.append(value: value, to: id)
+        budget.release(id, replySize: record.valueLength)
+        fastPath.append(record, to: id)
     }
 }
 

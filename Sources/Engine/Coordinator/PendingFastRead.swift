@@ -14,7 +14,7 @@ struct PendingFastRead {
     /// Whether this node owns the key. If so, it reads the value locally, and the other replicas
     /// return only versions.
     let isLocalOwner: Bool
-    /// Whether the read is a Redis GET, whose reply can go through `FastPathReplies`.
+    /// Whether a Redis connection waits for the read, and takes its reply from `FastPathReplies`.
     let usesFastReply: Bool
     /// The version on which all replies so far agree.
     private(set) var version: Version?

@@ -6,7 +6,7 @@ import GrepvineTransport
 /// node if it owns the key. As many others as the consistency level requires return only their
 /// version. On any disagreement, the read restarts on the general path.
 extension ReadPath {
-    /// Starts a Redis GET on the fast path. Returns false, without side effects, if the read must
+    /// Starts a Redis read on the fast path. Returns false, without side effects, if the read must
     /// take the general path.
     mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID,
@@ -272,10 +272,10 @@ extension ReadPath {
         } else {
             context.metrics.hits += 1
         }
-        if read.usesFastReply, buffered == nil, let found, !found.contentType.isCollection,
+        if read.usesFastReply, buffered == nil, let found, !found.contentType.isChunked,
             found.valueLength <= Self.maxFastPathValueSize
         {
-            context.replies.add(value: found.value, to: read.request)
+            context.replies.add(found, to: read.request)
         } else if read.usesFastReply, buffered == nil, found == nil {
             context.replies.add(fastPath: .absent, to: read.request)
         } else {
@@ -329,13 +329,5 @@ extension ReadPath {
     /// Moves all fast-path reads to the general path, after a connection failure.
     mutating func fallBackAll(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         while let oldest = fastPath.oldest { fallBack(oldest, &context, &replica) }
-    }
-}
-
-extension Entry {
-    fileprivate init(_ record: RecordView, mayBeStale: Bool) {
-        self.init(
-            value: Array(record.value), contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale)
     }
 }

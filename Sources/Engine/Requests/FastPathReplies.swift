@@ -1,15 +1,17 @@
 package import GrepvineDistCore
+package import GrepvineStorage
 import GrepvineTransport
 
-/// A buffer of replies to Redis GET and SET commands that completed on the fast path (design
+/// A buffer of replies to Redis reads and SET commands that completed on the fast path (design
 /// decision 0040). The runtime delivers them to the connections. These are most of a node's
-/// replies, so their values are stored contiguously, without an allocation per reply.
+/// replies, so their records are stored contiguously, without an allocation per reply.
 package struct FastPathReplies: ~Copyable {
     package enum Kind: BitwiseCopyable {
         case ok
         /// The key does not exist.
         case absent
-        case value(start: Int, count: Int)
+        /// The key has a value, whose record starts at this offset in the buffer.
+        case value(start: Int)
     }
 
     package struct Reply: BitwiseCopyable {
@@ -19,22 +21,22 @@ package struct FastPathReplies: ~Copyable {
     }
 
     package private(set) var replies: [Reply] = []
-    private var values = IOBuffer()
+    private var records = IOBuffer()
 
     package init() {}
 
     package var isEmpty: Bool { replies.isEmpty }
 
-    /// Total size of the values, in bytes.
-    var bytes: Int { values.count }
+    /// Total size of the records, in bytes.
+    var bytes: Int { records.count }
 
     mutating func append(_ kind: Kind, to id: RequestID) {
         replies.append(Reply(session: id.session, number: id.number, kind: kind))
     }
 
-    mutating func append(value: UnsafeRawBufferPointer, to id: RequestID) {
-        append(.value(start: values.count, count: value.count), to: id)
-        values.append(value)
+    mutating func append(_ record: RecordView, to id: RequestID) {
+        append(.value(start: records.count), to: id)
+        records.append(record.encoded)
     }
 
     /// Returns the range of consecutive replies, starting at `first`, that belong to the same
@@ -45,28 +47,23 @@ package struct FastPathReplies: ~Copyable {
         return first..<end
     }
 
-    /// Returns the bytes of a `.value` reply. The pointer is valid until the buffer is next
-    /// modified.
-    package func value(start: Int, count: Int) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: values.readable[start..<start + count])
-    }
-
-    /// Copies a reply into a `Response`, for callers that must retain it.
-    package func response(_ kind: Kind) -> Response {
-        switch kind {
-        case .ok: .written(WriteReceipt(version: .zero, acks: 0, owners: 0))
-        case .absent: .entry(nil)
-        case .value(let start, let count):
-            .entry(
-                Entry(
-                    value: Array(value(start: start, count: count)), contentType: .bytes,
-                    version: .zero, expiry: nil, mayBeStale: false))
-        }
+    /// Returns the record of a `.value` reply. The view is valid until the buffer is next modified.
+    package func record(at start: Int) -> RecordView {
+        RecordView(start: records.readable.baseAddress.unsafelyUnwrapped + start)
     }
 
     package mutating func removeAll() {
         replies.removeAll(keepingCapacity: replies.capacity < 1 << 14)
-        values.removeAll()
-        values.shrink(keeping: 1 << 20)
+        records.removeAll()
+        records.shrink(keeping: 1 << 20)
+    }
+}
+
+extension Entry {
+    /// Copies the value of a record.
+    package init(_ record: RecordView, mayBeStale: Bool) {
+        self.init(
+            value: Array(record.value), contentType: record.contentType, version: record.version,
+            expiry: record.expiry, mayBeStale: mayBeStale)
     }
 }

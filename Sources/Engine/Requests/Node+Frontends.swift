@@ -5,8 +5,8 @@ import GrepvineStorage
 /// Entry points that front ends call without building a `Request`: fast-path GET and SET, and
 /// transactions.
 extension Node {
-    /// Starts a Redis GET on the fast path. Returns false, without side effects, if the caller must
-    /// submit a `Request` instead.
+    /// Starts a Redis read on the fast path. Returns false, without side effects, if the caller
+    /// must submit a `Request` instead.
     package mutating func begin(
         getting key: UnsafeRawBufferPointer, _ hash: KeyHash, level: Consistency?, _ id: RequestID
     ) -> Bool {

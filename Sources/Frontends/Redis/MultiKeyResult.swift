@@ -15,6 +15,11 @@ struct MultiKeyResult {
     private var isAbandoned = false
 
     mutating func add(_ result: ReplyQueue.PartResult?) {
+        if case .fetched(let offset) = result {
+            parts += 1
+            existed += offset == nil ? 0 : 1
+            return
+        }
         guard case .response(let response) = result else {
             isAbandoned = true
             return

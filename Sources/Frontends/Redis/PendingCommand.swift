@@ -32,6 +32,8 @@ struct PendingCommand {
     }
 
     let requestKind: RequestKind
+    /// Whether `requestKind` is `.get`. Matching the large enum would copy it for every key.
+    let isRead: Bool
     let format: ReplyFormat
     /// Total number of requests. `sentCount` of them have been sent.
     let requestCount: Int
@@ -55,6 +57,7 @@ struct PendingCommand {
         isBarrier: Bool = false, waitsForEarlierCommands: Bool = false
     ) {
         self.requestKind = requestKind
+        if case .get = requestKind { isRead = true } else { isRead = false }
         self.format = format
         self.requestCount = requestCount
         self.isBarrier = isBarrier

@@ -83,12 +83,8 @@ extension RedisConnection {
 
     /// Starts a GET that needs other replicas. Returns false if it must take the general path.
     private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
-        let key = decoder[parsed.command, 1]
-        let size = node.expectedBytes(key, parsed.hash)
-        guard size < ReplyBudget.minReplySize, queue.hasCapacity, !node.redirects(parsed.partition),
-            node.begin(
-                getting: key, parsed.hash, level: state.readLevel,
-                RequestID(session: id, number: queue.nextNumber))
+        guard queue.hasCapacity, !node.redirects(parsed.partition),
+            let size = beginRead(decoder[parsed.command, 1], parsed.hash, node: &node)
         else { return false }
         enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
         return true

@@ -25,9 +25,7 @@ extension RedisConnection {
         else { return false }
         prepared = parseBatch(input.readable, node)
         // For a batch of several commands, `parseBatch` has already issued the prefetches.
-        if batch.count == 1, node.accessesStoreImmediately(readingAt: state.readLevel),
-            let hash = hashes.first
-        {
+        if batch.count == 1, accessesStoreImmediately(node), let hash = hashes.first {
             prefetches.append(hash)
         }
         return true
@@ -101,10 +99,19 @@ extension RedisConnection {
                 }
             }
         }
-        if batch.count > 1, node.accessesStoreImmediately(readingAt: state.readLevel) {
+        if batch.count > 1, accessesStoreImmediately(node) {
             hashes.withUnsafeBufferPointer { node.replica.store.prefetch($0) }
         }
         return parsedBatch
+    }
+
+    /// Whether prefetching pays off for the parsed commands. Unlike GET and SET, most commands look
+    /// at the local record before they ask other replicas.
+    private func accessesStoreImmediately(_ node: borrowing Node) -> Bool {
+        node.accessesStoreImmediately(readingAt: state.readLevel)
+            || batch.contains {
+                $0.name != Self.get && $0.name != Self.set && $0.name != Self.setex
+            }
     }
 
     /// Hashes of the keys of the parsed multi-key commands, except each command's first key, which

@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineStorage
 package import GrepvineTransport
 
 /// Receives responses and push messages, and writes replies in the order of their commands.
@@ -47,25 +48,33 @@ extension RedisConnection {
         flush(&output, node: &node)
     }
 
-    /// Handles the result of a fast-path GET or SET. If the command is the oldest one, as it
+    private static let written = Response.written(WriteReceipt(version: .zero, acks: 0, owners: 0))
+
+    /// Handles the result of a fast-path read or SET. If the command is the oldest one, as it
     /// usually is, the reply is written directly.
     package func deliver(
         _ reply: FastPathReplies.Reply, of replies: borrowing FastPathReplies, node: inout Node,
         output: inout IOBuffer
     ) {
         lastActivityTime = node.now
-        guard let (version, command) = queue.removeIfOldest(reply.number) else {
-            let response = replies.response(reply.kind)
-            if queue.receive(.response(response), size: response.valueBytes, reply.number) {
-                flush(&output, node: &node)
-            }
+        var record: RecordView?
+        if case .value(let start) = reply.kind { record = replies.record(at: start) }
+        guard multiKeyResult.parts == 0,
+            let (format, version, command) = queue.removeIfOldest(reply.number)
+        else {
+            let isReceived =
+                if case .ok = reply.kind {
+                    queue.receive(.response(Self.written), reply.number)
+                } else {
+                    queue.receive(record: record, reply.number)
+                }
+            if isReceived, queue.isReady { flush(&output, node: &node) }
             return
         }
-        switch reply.kind {
+        switch format {
         case .ok: output.appendOK()
-        case .absent: output.appendNull(version)
-        case .value(let start, let count):
-            output.appendBulk(replies.value(start: start, count: count))
+        case .get: ReplyEncoder.appendString(record.map(FetchedValue.init), version, to: &output)
+        default: encoder.append(record.map(FetchedValue.init), format, version, to: &output)
         }
         if let command { commandStats.recordReply(command, for: self, now: lastActivityTime) }
         if queue.isReady || pendingCommand != nil || barrierRequest != nil {
@@ -146,7 +155,13 @@ extension RedisConnection {
     /// Returns false if a failure aborted a partly written reply.
     private func writeReply(_ count: Int, to output: inout IOBuffer, node: inout Node) -> Bool {
         if count == 1, multiKeyResult.parts == 0 {
-            append(queue[0], to: &output)
+            if case .fetched = queue[0].result {
+                queue.withValue(at: 0) {
+                    encoder.append($0, queue[0].format, queue[0].version, to: &output)
+                }
+            } else {
+                append(queue[0], to: &output)
+            }
         } else {
             guard consumeParts(count, isComplete: true, to: &output, node: &node) else {
                 return false
@@ -198,9 +213,11 @@ extension RedisConnection {
         if !hasSentHeader {
             output.appendArrayHeader(isComplete ? count : pendingCommand?.requestCount ?? count)
         }
+        let version = queue[0].version
         for position in 0..<count {
-            guard case .response(.entry(let entry)) = queue[position].result else { continue }
-            encoder.appendStringValue(entry, queue[position].version, to: &output)
+            queue.withValue(at: position) {
+                ReplyEncoder.appendStringValue($0, version, to: &output)
+            }
         }
         return true
     }

@@ -49,6 +49,7 @@ extension RedisConnection {
         _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) -> Bool {
+        var hashed = 0..<0
         while pendingCommand.sentCount < pendingCommand.requestCount {
             if pendingCommand.hasFailed {
                 queue.abandonCommand(pendingCommand.format, state.version)
@@ -64,6 +65,11 @@ extension RedisConnection {
             if pendingCommand.isBarrier { barrierRequest = id.number }
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
+            if pendingCommand.isRead,
+                beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: &node)
+            {
+                continue
+            }
             switch pendingCommand.requestKind {
             case .scan(let keyScan): begin(keyScan, id, node: &node)
             case .grep(let query, let timeout):

@@ -76,6 +76,8 @@ package final class RedisConnection {
     @exclusivity(unchecked) var batch: [ParsedCommand] = []
     /// Hashes of the keys in the current batch of parsed commands.
     @exclusivity(unchecked) var hashes: [RecordStore.Prefetch] = []
+    /// Hashes of the next keys of the read command that is being submitted.
+    @exclusivity(unchecked) var readKeys: [RecordStore.Prefetch] = []
     /// The batch of commands that `prepare` parsed ahead of time, for the next `receive` to
     /// execute.
     @exclusivity(unchecked) var prepared: ParsedBatch?
@@ -415,7 +417,10 @@ package final class RedisConnection {
         node.handle(.sessionClosed(id), at: node.now)
     }
 
-    /// Releases the memory that the decoder allocated for commands with many arguments. Call this
-    /// when the connection is idle.
-    package func shrink() { decoder.shrink() }
+    /// Releases the memory that was allocated for commands with many arguments. Call this when the
+    /// connection is idle.
+    package func shrink() {
+        decoder.shrink()
+        queue.shrink()
+    }
 }

@@ -22,7 +22,8 @@ struct ReplyEncoder {
             }
         case .response(.failure(let failure)):
             output.appendError(ErrorReply.text(for: failure))
-        case .response(.entry(let entry)): append(entry, part, to: &output)
+        case .response(.entry(let entry)):
+            FetchedValue.with(entry) { append($0, part.format, part.version, to: &output) }
         case .response(.written(let receipt)): append(receipt, part.format, to: &output)
         case .response(.atomic) where part.format.isWatch:
             output.appendOK()
@@ -50,28 +51,8 @@ struct ReplyEncoder {
             if case .grep(let grep) = part.format {
                 GrepCommands.append(grep, part.version, to: &output)
             }
-        case .response, .abandoned, nil: preconditionFailure("cannot encode a reply for \(part)")
-        }
-    }
-
-    private func append(
-        _ entry: Entry?, _ part: ReplyQueue.Part, to output: inout IOBuffer
-    ) {
-        switch part.format {
-        case .readCommand(let command, _):
-            append(
-                result(of: command, on: entry), nullEncoding: command.nullEncoding, part.version,
-                to: &output)
-        case .values:
-            output.appendArrayHeader(1)
-            appendStringValue(entry, part.version, to: &output)
-        case .existingCount: output.appendInteger(entry == nil ? 0 : 1)
-        case .length where entry?.contentType.isCollection != true:
-            output.appendInteger(entry?.value.count ?? 0)
-        case .type: output.appendSimpleString(entry?.contentType.redisName ?? "none")
-        case .ttl(let milliseconds): append(remaining: entry, milliseconds, &output)
-        case .expiryTime(let milliseconds): append(time: entry, milliseconds, &output)
-        default: append(entry, part.version, to: &output)
+        case .response, .fetched, .abandoned, nil:
+            preconditionFailure("cannot encode a reply for \(part)")
         }
     }
 
@@ -95,11 +76,6 @@ struct ReplyEncoder {
     private static let nullArrayCommands = Set(
         TransactionContext.commands.filter(\.usesNullArray).map(\.name))
 
-    private func result(of command: AtomicCommand, on entry: Entry?) -> CommandReply {
-        var value = entry.map { StoredValue($0) }
-        return result(of: command, on: &value)
-    }
-
     func result(of command: AtomicCommand, on value: inout StoredValue?) -> CommandReply {
         command.apply(
             to: &value,
@@ -108,7 +84,7 @@ struct ReplyEncoder {
                 maxValueSize: .max))
     }
 
-    private func append(
+    func append(
         _ commandReply: CommandReply, nullEncoding: AtomicCommand.NullEncoding,
         _ version: RESPVersion,
         to output: inout IOBuffer
@@ -175,35 +151,6 @@ struct ReplyEncoder {
             output.appendInteger(receipt.existed && receipt.version != .zero ? 1 : 0)
         default: output.appendInteger(receipt.existed ? 1 : 0)
         }
-    }
-
-    /// Writes one element of an MGET reply. A key that holds a collection yields null instead of an
-    /// error.
-    func appendStringValue(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
-        let isString = entry?.contentType.isCollection != true
-        append(isString ? entry : nil, version, to: &output)
-    }
-
-    private func append(_ entry: Entry?, _ version: RESPVersion, to output: inout IOBuffer) {
-        if entry?.contentType.isCollection == true {
-            return output.appendError(ErrorReply.wrongType)
-        }
-        if let entry { output.appendBulk(entry.value) } else { output.appendNull(version) }
-    }
-
-    private func append(
-        remaining entry: Entry?, _ milliseconds: Bool, _ output: inout IOBuffer
-    ) {
-        guard let entry else { return output.appendInteger(-2) }
-        guard let expiry = StoredValue(entry).expiry else { return output.appendInteger(-1) }
-        let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
-        output.appendInteger(milliseconds ? ttl : (ttl + 500) / 1000)
-    }
-
-    private func append(time entry: Entry?, _ milliseconds: Bool, _ output: inout IOBuffer) {
-        guard let entry else { return output.appendInteger(-2) }
-        guard let expiry = StoredValue(entry).expiry else { return output.appendInteger(-1) }
-        output.appendInteger(milliseconds ? expiry.milliseconds : expiry.milliseconds / 1000)
     }
 
     private func append(

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineStorage
 import GrepvineTransport
 
 /// Keeps a connection's replies in command order although responses arrive in any order. While the
@@ -24,14 +25,16 @@ struct ReplyQueue {
         var isSuppressed = false
     }
 
-    // The result of one request. It is boxed to keep `Part` small, because few queue entries ever
-    // store a result.
-    indirect enum PartResult {
-        case response(Response)
+    /// The result of one request. Large results are boxed to keep `Part` small.
+    enum PartResult {
+        indirect case response(Response)
+        /// The result of a fast-path read: the offset of its record in the queue's buffer, or nil
+        /// if the key does not exist.
+        case fetched(offset: Int32?)
         /// The result of a key scan or count.
-        case page(KeyspaceQueryResult)
+        indirect case page(KeyspaceQueryResult)
         /// The text of CLIENT LIST or CLIENT INFO.
-        case text(String)
+        indirect case text(String)
         /// An already encoded reply, from a command that completed immediately.
         case bytes([UInt8])
         /// Terminates a command that failed before all of its requests were sent.
@@ -42,7 +45,13 @@ struct ReplyQueue {
     /// bytes.
     private static let limits = (parts: 1024, bytes: 8 << 20)
 
+    /// The size in bytes up to which `records` grows. Further records are kept as responses.
+    private static let maxRecordBytes = 64 << 10
+
     private var parts: [Part] = []
+    /// The records of `.fetched` results. The buffer is emptied when the last of them is removed.
+    private var records: [UInt8] = []
+    private var recordCount = 0
     private var head = 0
     /// The request number of the oldest queue entry, which is at index `head`.
     private var headNumber: UInt64 = 0
@@ -119,20 +128,53 @@ struct ReplyQueue {
         return true
     }
 
-    /// Removes a command with a single request if it is the oldest in the queue, so that the caller
+    /// Stores the result of a fast-path read. Returns false if request `number` is not waiting for
+    /// one.
+    ///
+    /// - Parameter record: Nil if the key does not exist.
+    mutating func receive(record: RecordView?, _ number: UInt64) -> Bool {
+        guard let record else { return receive(.fetched(offset: nil), number) }
+        let size = record.valueLength
+        guard records.count + record.size <= Self.maxRecordBytes else {
+            return receive(.response(.entry(Entry(record, mayBeStale: false))), size: size, number)
+        }
+        guard receive(.fetched(offset: Int32(records.count)), size: size, number) else {
+            return false
+        }
+        records.append(contentsOf: record.encoded)
+        recordCount += 1
+        return true
+    }
+
+    /// Calls `body` with the value that the request at `position` has read, or with nil if the key
+    /// does not exist. Does nothing for any other result.
+    func withValue(at position: Int, _ body: (FetchedValue?) -> Void) {
+        switch parts[head + position].result {
+        case .fetched(nil): body(nil)
+        case .fetched(let offset?):
+            records.withUnsafeBytes {
+                body(
+                    FetchedValue(RecordView(start: $0.baseAddress.unsafelyUnwrapped + Int(offset))))
+            }
+        case .response(.entry(let entry)): FetchedValue.with(entry, body)
+        default: break
+        }
+    }
+
+    /// Removes the last request of a command if it is the oldest in the queue, so that the caller
     /// can write its reply directly. Returns nil if the result must go through the queue.
     @inline(__always)
     mutating func removeIfOldest(_ number: UInt64) -> (
-        version: RESPVersion, command: CommandLatencyTimer?
+        format: ReplyFormat, version: RESPVersion, command: CommandLatencyTimer?
     )? {
-        guard number == headNumber, !isEmpty, !isReady, !parts[head].isSuppressed else {
-            return nil
-        }
-        let (version, command) = (parts[head].version, parts[head].command)
+        guard number == headNumber, !isEmpty, parts[head].isLast, !isReady,
+            !parts[head].isSuppressed
+        else { return nil }
+        let oldest = (parts[head].format, parts[head].version, parts[head].command)
         bytes -= parts[head].size
         fullyQueuedCommands -= 1
         advance(by: 1)
-        return (version, command)
+        return oldest
     }
 
     /// Returns the index in `parts` of request `number`, or nil if that request is not waiting for
@@ -193,16 +235,20 @@ struct ReplyQueue {
     var partialPartCount: Int { fullyQueuedCommands == 0 ? readyParts : 0 }
 
     /// The queue entry at the given offset from the oldest one.
-    subscript(position: Int) -> Part { parts[head + position] }
+    subscript(position: Int) -> Part {
+        _read { yield parts[head + position] }
+    }
 
     /// Removes the oldest `count` queue entries.
     mutating func remove(_ count: Int) {
         for index in head..<head + count {
             bytes -= parts[index].size
             if parts[index].isLast { fullyQueuedCommands -= 1 }
+            if case .fetched(_?) = parts[index].result { recordCount -= 1 }
             // Release the result now, because the slot is reclaimed only later.
             parts[index].result = nil
         }
+        if recordCount == 0 { records.removeAll(keepingCapacity: true) }
         advance(by: count)
     }
 
@@ -218,6 +264,9 @@ struct ReplyQueue {
 
     /// Empties the queue. Results that arrive later for the removed requests are ignored.
     mutating func removeAll() { remove(count) }
+
+    /// Frees the buffer of records if it is not in use.
+    mutating func shrink() { if recordCount == 0 { records = [] } }
 }
 
 /// Specifies how the results of a command's requests are encoded as its RESP reply.
