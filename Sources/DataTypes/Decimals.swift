@@ -4,11 +4,34 @@ extension Int64 {
     /// Parses an integer in Redis's canonical form: an optional minus sign and digits without
     /// leading zeros.
     package init?(decimal text: [UInt8]) {
-        guard (1...20).contains(text.count), text[0] != UInt8(ascii: "+"),
-            let number = Int64(String(decoding: text, as: UTF8.self)),
-            String(number).utf8.elementsEqual(text)
+        let isNegative = text.first == UInt8(ascii: "-")
+        let start = isNegative ? 1 : 0
+        // Nineteen digits cannot overflow an unsigned number.
+        guard (1...19).contains(text.count - start),
+            text[start] != UInt8(ascii: "0") || text.count == 1
         else { return nil }
-        self = number
+        var magnitude: UInt64 = 0
+        for index in start..<text.count {
+            let digit = text[index] &- UInt8(ascii: "0")
+            guard digit < 10 else { return nil }
+            magnitude = magnitude * 10 + UInt64(digit)
+        }
+        guard magnitude <= UInt64(Int64.max) + UInt64(start) else { return nil }
+        self.init(truncatingIfNeeded: isNegative ? 0 &- magnitude : magnitude)
+    }
+
+    /// The canonical decimal form.
+    var decimal: [UInt8] {
+        var digits: [UInt8] = []
+        digits.reserveCapacity(20)
+        var rest = magnitude
+        repeat {
+            digits.append(UInt8(ascii: "0") + UInt8(truncatingIfNeeded: rest % 10))
+            rest /= 10
+        } while rest > 0
+        if self < 0 { digits.append(UInt8(ascii: "-")) }
+        digits.reverse()
+        return digits
     }
 }
 

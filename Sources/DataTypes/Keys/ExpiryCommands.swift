@@ -15,10 +15,10 @@ enum ExpiryArgument {
 
     /// Returns the expiry time, or nil if it overflows.
     static func time(_ unit: String, _ number: Int64, _ now: WallTime) -> WallTime? {
-        let isSeconds = unit.hasPrefix("EX")
+        let isSeconds = unit == "EX" || unit == "EXAT"
         let (span, overflow) = number.multipliedReportingOverflow(by: isSeconds ? 1000 : 1)
         guard !overflow else { return nil }
-        if unit.hasSuffix("AT") { return WallTime(milliseconds: max(1, span)) }
+        if unit == "EXAT" || unit == "PXAT" { return WallTime(milliseconds: max(1, span)) }
         let (time, carried) = now.milliseconds.addingReportingOverflow(span)
         return carried ? nil : WallTime(milliseconds: max(1, time))
     }
@@ -103,7 +103,7 @@ extension AtomicCommand {
             throw CommandFailure(
                 text: "ERR NX and XX, GT or LT options at the same time are not compatible")
         }
-        if options.isSuperset(of: ["GT", "LT"]) {
+        if options.contains("GT"), options.contains("LT") {
             throw CommandFailure(
                 text: "ERR GT and LT options at the same time are not compatible")
         }

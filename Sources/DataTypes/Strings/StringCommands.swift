@@ -199,7 +199,7 @@ extension AtomicCommand {
         guard !overflow else {
             throw CommandFailure(text: "ERR increment or decrement would overflow")
         }
-        stored.bytes = Array(String(sum).utf8)
+        stored.bytes = sum.decimal
         value = stored
         return .integer(sum)
     }
