@@ -8,7 +8,8 @@ BENCH_FLAGS ?=
 # Directory of the grep benchmark corpus; `make corpus` creates it.
 CORPUS ?= corpus
 TEST_FLAGS ?=
-# The previous release's binary for `make upgrade-test`, which otherwise builds it.
+# The previous release's binary for `make upgrade-test`, which otherwise builds it, and for the
+# benchmarks that compare two builds.
 OLD ?=
 # `make fuzz`: the targets, the time for each, and how many run at once.
 FUZZ_TARGETS ?= resp rpc http gossip restore patterns c
@@ -36,7 +37,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 	upgrade-test bench bench-client bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
-	jobs-test clean
+	jobs-test bench-documents bench-commands clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -136,6 +137,17 @@ bench-grep: deps corpus release ## compare grep --files with ripgrep and (if pre
 bench-replicated: release ## compare three nodes with replicated Valkey (3 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/replicated.sh
+
+bench-documents: release ## compare grep over small documents with ripgrep and ClickHouse (4 min)
+	@Scripts/install-packages.sh python3-venv
+	python3 -m venv .build/chdb-venv
+	.build/chdb-venv/bin/pip install --quiet chdb==4.5.1 chdb-core==26.11.1
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		.build/chdb-venv/bin/python bench/documents.py $(BENCH_FLAGS)
+
+bench-commands: release ## compare the CPU time of 20 everyday commands with Valkey (4 min)
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		bench/commands.py $(BENCH_FLAGS)
 
 bench-security: release ## measure the cost of authorisation and TLS, and compare with Valkey (4 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \

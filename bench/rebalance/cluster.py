@@ -1,4 +1,4 @@
-"""Server processes on loopback, and bulk access to their keys, for the rebalancing programs."""
+"""Server processes on loopback, and bulk access to their keys, for the benchmark programs."""
 
 import binascii
 import collections
@@ -96,7 +96,7 @@ class Cluster:
     """A set of servers. On exit it stops only the processes that it started."""
 
     def __init__(self):
-        self.scratch = tempfile.mkdtemp(prefix="grepvine-rebalance-")
+        self.scratch = tempfile.mkdtemp(prefix="grepvine-bench-")
         self.members = []
         self.started = []
         self.keeps_logs = False
@@ -163,12 +163,12 @@ class Node(Server):
 
 
 class GrepvineCluster(Cluster):
-    """Grepvine processes that route Redis clients as Redis Cluster does."""
+    """Grepvine processes, which by default route Redis clients as Redis Cluster does."""
 
-    def __init__(self, binary, *flags, cores=1, persistent=True, timeout=300):
+    def __init__(self, binary, *flags, cores=1, persistent=True, timeout=300, resp_mode="cluster"):
         super().__init__()
         self.binary, self.flags, self.cores = binary, flags, cores
-        self.persistent, self.timeout = persistent, timeout
+        self.persistent, self.timeout, self.resp_mode = persistent, timeout, resp_mode
 
     def add(self, count):
         """Starts processes that join the cluster, or that form it if it has no members."""
@@ -183,7 +183,7 @@ class GrepvineCluster(Cluster):
             node.command = [
                 self.binary, "serve", "--name", node.name, "--port", str(node.rpc),
                 "--resp-port", str(node.resp), "--http-port", str(node.http),
-                "--resp-mode", "cluster", "--cores", str(self.cores), "--log-format", "json",
+                "--resp-mode", self.resp_mode, "--cores", str(self.cores), "--log-format", "json",
                 *(["--data", node.directory] if self.persistent else []), *joining, *self.flags]
             self.launch(node)
         return nodes
