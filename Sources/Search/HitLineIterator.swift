@@ -46,19 +46,10 @@ struct HitLineIterator {
     mutating func count(
         in bytes: UnsafeRawBufferPointer, upTo limit: Int, _ finder: inout LineFinder
     ) -> Int {
+        guard isInverted else { return unsafe finder.count(in: bytes, upTo: limit) }
         var count = 0
-        if isInverted {
-            while count < limit, unsafe next(in: bytes, &finder) != nil { count += 1 }
-            return count
-        }
-        if searchedEnd == 0, let count = unsafe finder.count(in: bytes, upTo: limit) {
-            return count
-        }
-        while count < limit, searchedEnd < bytes.count {
-            unsafe searchBatch(in: bytes, &finder)
-            count += finder.spareOffsets.count
-        }
-        return min(count, limit)
+        while count < limit, unsafe next(in: bytes, &finder) != nil { count += 1 }
+        return count
     }
 
     /// Returns an offset in the first matching line at or after `index`.

@@ -7,42 +7,21 @@ struct LineFinder: Sendable {
     /// The search strategy chosen for a pattern.
     enum Strategy {
         case everyLine
-        case literal(Literal, LiteralScanner)
+        case literal(LiteralScanner)
         case prefiltered(Prefilter)
         case automaton
     }
 
-    /// A fast scanner for bytes that every match must contain. It yields candidates for the
-    /// automaton to verify.
-    enum Prefilter: Sendable {
-        case literals(LiteralScanner)
-        case byteSequence(ByteSequenceScanner)
-
-        /// The maximum number of bytes that the prefilter needs to recognise a candidate.
-        var maxLength: Int {
-            switch self {
-            case .literals(let scanner): scanner.maxLength
-            case .byteSequence(let scanner): scanner.maxLength
-            }
-        }
-
-        func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
-            switch self {
-            case .literals(let scanner): unsafe scanner.first(in: bytes, from: start, to: end)
-            case .byteSequence(let scanner): unsafe scanner.first(in: bytes, from: start, to: end)
-            }
-        }
-    }
-
-    let strategy: Strategy
+    private(set) var strategy: Strategy
+    /// The prefilters of the pattern, from which `adapt` chooses.
+    private var prefilters: [Prefilter] = []
     private let endsLinesWithCRLF: Bool
+    /// Whether the pattern is empty, and so matches at every offset.
+    private let isEmptyPattern: Bool
     private let maxMatchLength: Int?
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
     let hasNoAssertions: Bool
-    /// Whether the bytes that the literal search or the prefilter looks for can include a tab or a
-    /// backslash, which collections store in escaped form.
-    let seeksEscapedBytes: Bool
     private let automaton: GlushkovNFA
     /// The lazy DFA, or nil if the search strategy never needs it.
     private var dfa: LazyDFA?
@@ -88,45 +67,40 @@ struct LineFinder: Sendable {
     init(_ query: GrepQuery) throws(PatternError) {
         let syntax = try PatternParser.syntax(of: query)
         endsLinesWithCRLF = query.options.endsLinesWithCRLF
+        isEmptyPattern =
+            !syntax.hasAssertions && syntax.maxMatchLength == 0
+            && RequiredLiterals(syntax).exact == [.empty]
         maxMatchLength = syntax.maxMatchLength
         hasNoAssertions = !syntax.hasAssertions
         automaton = try GlushkovNFA(syntax)
-        var byteSets: [ByteSet] = []
         if automaton.matchesEveryLine {
             strategy = .everyLine
         } else if let literal = syntax.exactLiteral {
-            strategy = .literal(literal, LiteralScanner([literal]))
-            byteSets = literal.byteSets
+            strategy = .literal(LiteralScanner([literal]))
         } else {
-            strategy =
-                Self.prefilter(for: syntax, &byteSets).map(Strategy.prefiltered) ?? .automaton
+            prefilters = Prefilter.choices(for: syntax)
+            strategy = prefilters.first.map(Strategy.prefiltered) ?? .automaton
             dfa = try LazyDFA(automaton)
         }
-        seeksEscapedBytes = byteSets.contains { $0.contains(9) || $0.contains(UInt8(ascii: "\\")) }
     }
 
-    /// The minimum rarity score (see `ByteFrequency`) of a prefilter literal. A more common literal
-    /// occurs in too many lines to be worth scanning for.
-    private static let minRarity = 105
-
-    /// A prefilter for a sequence of byte sets is slower than one for literals, so it is chosen
-    /// only if its matches are this many times rarer.
-    private static let byteSequenceCost = 4.0
-
-    /// Chooses the pattern's prefilter, and sets `byteSets` to the bytes that it looks for.
-    private static func prefilter(for syntax: RegexAST, _ byteSets: inout [ByteSet]) -> Prefilter? {
-        let byteSequence = RequiredByteSequence(syntax).best
-        if let literals = RequiredLiterals(syntax).required,
-            literals.count <= LiteralScanner.maxLiterals,
-            literals.allSatisfy({ $0.rarity >= minRarity }),
-            literals.reduce(0, { $0 + ByteSequenceScanner.frequency(of: $1.byteSets) })
-                < byteSequenceCost * ByteSequenceScanner.frequency(of: byteSequence)
-        {
-            byteSets = literals.flatMap(\.byteSets)
-            return .literals(LiteralScanner(literals))
+    /// Chooses the prefilter, and the bytes that it probes, by how rare they are in `sample`.
+    mutating func adapt(to sample: ByteSample) {
+        if case .literal(let scanner) = strategy {
+            strategy = .literal(LiteralScanner(scanner.literals, for: sample))
+        } else if let prefilter = sample.cheapest(of: prefilters) {
+            strategy = .prefiltered(prefilter.adapted(to: sample))
+            (candidateLines, prefilteredBytes) = (0, 0)
         }
-        byteSets = byteSequence
-        return ByteSequenceScanner(byteSequence).map(Prefilter.byteSequence)
+    }
+
+    /// The result of a search for the next matching line.
+    private enum Step {
+        case none
+        /// An offset in the line.
+        case match(Int)
+        /// No line before this offset matches, and the rest is long enough for the DFA's lanes.
+        case lanes(from: Int)
     }
 
     /// Searches some lines from `start`, which must be a line start, and appends one offset in each
@@ -135,59 +109,71 @@ struct LineFinder: Sendable {
     mutating func appendMatches(
         in bytes: UnsafeRawBufferPointer, from start: Int, to offsets: inout [Int]
     ) -> Int {
-        if poller.isStopped { return bytes.count }
-        switch strategy {
-        case .everyLine: offsets.append(start)
-        case .literal(_, let scanner):
-            guard let offset = unsafe scanner.first(in: bytes, from: start, to: bytes.count) else {
-                return bytes.count
-            }
+        switch unsafe step(in: bytes, from: start) {
+        case .none: return bytes.count
+        case .match(let offset):
             offsets.append(offset)
-        case .prefiltered(let prefilter):
-            let end = unsafe appendByPrefilter(prefilter, in: bytes, from: start, to: &offsets)
-            guard let end else { break }
-            return end
-        case .automaton: return unsafe appendByAutomaton(in: bytes, from: start, to: &offsets)
+            return unsafe min(bytes.count, bytes.lineFeed(from: offset, to: bytes.count) + 1)
+        case .lanes(let start): return unsafe appendByLanes(in: bytes, from: start, to: &offsets)
         }
-        let offset = offsets[offsets.count - 1]
-        return unsafe min(bytes.count, bytes.lineFeed(from: offset, to: bytes.count) + 1)
     }
 
-    /// Counts the matching lines if the pattern is a plain literal. Returns nil otherwise.
-    func count(in bytes: UnsafeRawBufferPointer, upTo limit: Int) -> Int? {
-        guard case .literal(_, let scanner) = strategy else { return nil }
-        return unsafe scanner.lines(in: bytes, from: 0, upTo: limit)
+    /// Counts the matching lines, up to `limit`, without locating their starts.
+    mutating func count(in bytes: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
+        var (count, index) = (0, 0)
+        while count < limit, index < bytes.count {
+            switch unsafe step(in: bytes, from: index) {
+            case .none: return count
+            case .match(let offset):
+                count += 1
+                if count < limit {
+                    index = unsafe bytes.lineFeed(from: offset, to: bytes.count) + 1
+                }
+            case .lanes(let start):
+                var offsets: [Int] = []
+                index = unsafe appendByLanes(in: bytes, from: start, to: &offsets)
+                count = min(limit, count + offsets.count)
+            }
+        }
+        return count
+    }
+
+    @inline(__always)
+    private mutating func step(in bytes: UnsafeRawBufferPointer, from start: Int) -> Step {
+        if poller.isStopped { return .none }
+        switch strategy {
+        case .everyLine: return .match(start)
+        case .literal(let scanner):
+            return unsafe scanner.first(in: bytes, from: start, to: bytes.count).map(Step.match)
+                ?? .none
+        case .prefiltered: return unsafe stepByPrefilter(in: bytes, from: start)
+        case .automaton: return unsafe stepByAutomaton(in: bytes, from: start)
+        }
     }
 
     /// Scans for the next matching line with the prefilter, falling back to the automaton when the
-    /// prefilter reports too many candidates. Returns nil if it confirmed a candidate and appended
-    /// its offset, and otherwise the offset at which to resume.
-    private mutating func appendByPrefilter(
-        _ prefilter: Prefilter, in bytes: UnsafeRawBufferPointer, from start: Int,
-        to offsets: inout [Int]
-    ) -> Int? {
+    /// prefilter reports too many candidates.
+    private mutating func stepByPrefilter(in bytes: UnsafeRawBufferPointer, from start: Int) -> Step
+    {
         var index = start
         while candidateLines < 64 || candidateLines * 128 < prefilteredBytes {
-            guard let offset = unsafe prefilter.first(in: bytes, from: index, to: bytes.count)
+            guard case .prefiltered(let prefilter) = strategy,
+                let offset = unsafe prefilter.first(in: bytes, from: index, to: bytes.count)
             else {
                 prefilteredBytes += bytes.count - index
-                return bytes.count
+                return .none
             }
             let (isMatch, next) = unsafe verify(around: offset, in: bytes, from: start)
             candidateLines += 1
             prefilteredBytes += next - index
-            if isMatch {
-                offsets.append(offset)
-                return nil
-            }
+            if isMatch { return .match(offset) }
             guard next < bytes.count, poller.shouldContinue(after: next - index) else {
-                return bytes.count
+                return .none
             }
             index = next
         }
-        index = unsafe bytes.lineStart(of: index, from: start)
         candidateLines -= 1
-        return unsafe appendByAutomaton(in: bytes, from: index, to: &offsets)
+        return unsafe stepByAutomaton(in: bytes, from: bytes.lineStart(of: index, from: start))
     }
 
     /// Verifies a prefilter candidate at `offset`. `next` is where the search resumes: after the
@@ -212,23 +198,30 @@ struct LineFinder: Sendable {
         return (true, unsafe bytes.lineFeed(from: end, to: bytes.count) + 1)
     }
 
-    /// Searches with the automaton alone. Large texts are searched in four interleaved lanes. Small
-    /// texts, and patterns on which the lazy DFA gave up, are searched one matching line at a time.
-    private mutating func appendByAutomaton(
+    /// Searches with the automaton alone. Small texts, and patterns on which the lazy DFA gave up,
+    /// are searched one matching line at a time.
+    private mutating func stepByAutomaton(in bytes: UnsafeRawBufferPointer, from start: Int) -> Step
+    {
+        if bytes.count - start >= LazyDFA.minBytesForLanes, dfa?.hasGivenUp == false {
+            return .lanes(from: start)
+        }
+        return unsafe firstByAutomaton(in: bytes, from: start, to: bytes.count).map(Step.match)
+            ?? .none
+    }
+
+    /// Searches some lines of a large text with the DFA, in four interleaved lanes.
+    private mutating func appendByLanes(
         in bytes: UnsafeRawBufferPointer, from start: Int, to offsets: inout [Int]
     ) -> Int {
-        let rest = bytes.count - start
-        if rest >= LazyDFA.minBytesForLanes, dfa?.hasGivenUp == false {
-            let middle = start + min(rest, LazyDFA.maxBytesForLanes)
-            let end = unsafe min(bytes.count, bytes.lineFeed(from: middle, to: bytes.count) + 1)
-            let count = offsets.count
-            if unsafe dfa?.appendMatches(
-                in: bytes, from: start, to: end, offsets: &offsets, &poller) == true
-            {
-                return end
-            }
-            offsets.removeSubrange(count...)
+        let middle = min(bytes.count, start + LazyDFA.maxBytesForLanes)
+        let end = unsafe min(bytes.count, bytes.lineFeed(from: middle, to: bytes.count) + 1)
+        let count = offsets.count
+        if unsafe dfa?.appendMatches(in: bytes, from: start, to: end, offsets: &offsets, &poller)
+            == true
+        {
+            return end
         }
+        offsets.removeSubrange(count...)
         guard let offset = unsafe firstByAutomaton(in: bytes, from: start, to: bytes.count) else {
             return bytes.count
         }
@@ -240,13 +233,10 @@ struct LineFinder: Sendable {
     mutating func matches(
         _ bytes: UnsafeRawBufferPointer, lineFrom start: Int, to end: Int
     ) -> Bool {
-        var offsets: [Int] = []
         guard start < end else {
             return unsafe automaton.matchesEveryLine || simulate(bytes, from: start, to: end) != nil
         }
-        _ = unsafe appendMatches(
-            in: UnsafeRawBufferPointer(rebasing: bytes[start..<end]), from: 0, to: &offsets)
-        return !offsets.isEmpty
+        return unsafe count(in: UnsafeRawBufferPointer(rebasing: bytes[start..<end]), upTo: 1) > 0
     }
 
     mutating func firstByAutomaton(
@@ -283,13 +273,19 @@ struct LineFinder: Sendable {
         // A carriage return that belongs to the line terminator is never part of a match.
         let hasReturn = unsafe endsLinesWithCRLF && lineEnd > start && bytes[lineEnd - 1] == 13
         let end = hasReturn ? lineEnd - 1 : lineEnd
-        if case .literal(let literal, let scanner) = strategy {
+        if case .literal(let scanner) = strategy {
             spans.removeAll(keepingCapacity: true)
             var index = start
             while let offset = unsafe scanner.first(in: bytes, from: index, to: end) {
-                spans.append(offset - start..<offset - start + literal.bytes.count)
-                index = offset + literal.bytes.count
+                spans.append(offset - start..<offset - start + scanner.maxLength)
+                index = offset + scanner.maxLength
             }
+            return
+        }
+        if isEmptyPattern {
+            // The ranges of the previous line differ only in their number.
+            while spans.count <= end - start { spans.append(spans.count..<spans.count) }
+            spans.removeLast(spans.count - (end - start + 1))
             return
         }
         if spanFinder == nil { spanFinder = MatchSpanFinder(automaton) }

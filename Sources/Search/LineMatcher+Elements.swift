@@ -31,8 +31,8 @@ extension LineMatcher {
 
     /// The query's JSON filter as a test of one value, or nil if the query has none.
     package var valueFilter: (([UInt8]) -> Bool)? {
-        guard let filter = jsonFilter else { return nil }
-        return { value in unsafe filter.matches(value.span.bytes) }
+        guard !jsonFilter.isEmpty else { return nil }
+        return { [filter = jsonFilter] value in unsafe filter.matches(value.span.bytes) }
     }
 
     private func splitAtNUL(_ text: [UInt8]) -> [UInt8] {

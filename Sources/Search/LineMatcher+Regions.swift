@@ -11,8 +11,8 @@ extension LineMatcher {
     /// separately.
     package var regionPrefilter: RegionPrefilter? {
         switch finder.strategy {
-        case .literal(_, let scanner): RegionPrefilter(.literals(scanner), finder)
-        case .prefiltered(let prefilter): RegionPrefilter(prefilter, finder)
+        case .literal(let scanner): RegionPrefilter(.literals(scanner))
+        case .prefiltered(let prefilter): RegionPrefilter(prefilter)
         case .everyLine, .automaton: nil
         }
     }
@@ -34,15 +34,13 @@ extension LineMatcher {
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
     /// `limit`.
     package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
-        var hits = HitLineIterator(isInverted: false)
-        let count = unsafe hits.count(in: lines, upTo: limit, &finder)
+        let count = unsafe finder.count(in: lines, upTo: limit)
         return unsafe count == 0 && mayMatchAtNUL && hasNUL(lines) ? 1 : count
     }
 
     /// Returns whether any line matches in `lines`, which must be complete lines of one document.
     package mutating func hasMatchingLine(in lines: UnsafeRawBufferPointer) -> Bool {
-        var hits = HitLineIterator(isInverted: false)
-        return unsafe hits.next(in: lines, &finder) != nil || mayMatchAtNUL && hasNUL(lines)
+        unsafe count(in: lines, upTo: 1) > 0
     }
 
     /// Whether a NUL byte can satisfy an assertion such as `^`, because it ends a line.
@@ -55,7 +53,7 @@ extension LineMatcher {
     /// Returns whether a document's hit needs only its count of matching lines: the query asks for
     /// counts or keys, has no JSON filter, and is not affected by a NUL byte in the document.
     package func needsOnlyLineCount(_ document: UnsafeRawBufferPointer) -> Bool {
-        guard query.output == .lineCounts || query.output == .keys, jsonFilter == nil else {
+        guard query.output == .lineCounts || query.output == .keys, jsonFilter.isEmpty else {
             return false
         }
         return unsafe query.binary == .text || !hasNUL(document)
@@ -72,13 +70,13 @@ extension GrepQuery {
 
 /// Scans a memory region, across document boundaries, for the bytes that every match must contain.
 package struct RegionPrefilter: Sendable {
-    private let prefilter: LineFinder.Prefilter
+    private let prefilter: Prefilter
     /// Whether the prefilter finds every match in a collection although its elements are escaped.
     package let findsEscapedElements: Bool
 
-    fileprivate init(_ prefilter: LineFinder.Prefilter, _ finder: LineFinder) {
+    fileprivate init(_ prefilter: Prefilter) {
         self.prefilter = prefilter
-        findsEscapedElements = !finder.seeksEscapedBytes
+        findsEscapedElements = !prefilter.seeksEscapedBytes
     }
 
     /// The maximum number of bytes needed to recognise a candidate.

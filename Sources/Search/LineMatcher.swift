@@ -11,7 +11,7 @@ package import GrepvineDistCore
 /// `$^`, which matches an empty line as it does in grep.
 package struct LineMatcher: Sendable {
     let query: GrepQuery
-    let jsonFilter: JSONFilter?
+    private(set) var jsonFilter = JSONFilter()
     var finder: LineFinder
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
@@ -20,11 +20,7 @@ package struct LineMatcher: Sendable {
 
     package init(_ query: GrepQuery) throws(PatternError) {
         self.query = query
-        if let path = query.filter.jsonPath {
-            jsonFilter = try JSONFilter(path)
-        } else {
-            jsonFilter = nil
-        }
+        if let path = query.filter.jsonPath { jsonFilter = try JSONFilter(path) }
         finder = try LineFinder(query)
     }
 
@@ -39,11 +35,27 @@ package struct LineMatcher: Sendable {
     /// and must be discarded. The getter is mutating to avoid a copy of the matcher.
     package var isStopped: Bool { mutating get { finder.isStopped } }
 
+    /// Chooses the bytes to scan for by how rare they are in `sample`. Only the speed changes.
+    package mutating func adapt(to sample: ByteSample) {
+        finder.adapt(to: sample)
+        jsonFilter.adapt(to: sample)
+    }
+
     /// Returns whether `search` would return a hit.
     package mutating func hasMatch(in document: RawSpan) -> Bool {
-        let isHit = unsafe document.withUnsafeBytes { bytes in unsafe hasMatch(bytes) }
-        return isHit && jsonFilter?.matches(document) ?? true
+        unsafe document.withUnsafeBytes { bytes in
+            jsonFilter.isEmpty ? unsafe hasMatch(bytes) : unsafe hasFilteredMatch(bytes)
+        }
     }
+
+    /// Parsing costs more than either scan, so it comes last.
+    @inline(never)
+    private mutating func hasFilteredMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe jsonFilter.mayMatch(bytes) && hasMatch(bytes) && jsonFilter.evaluate(bytes)
+    }
+
+    /// Returns whether a document passes the query's JSON filter, if there is one.
+    package func passesFilter(_ document: RawSpan) -> Bool { jsonFilter.matches(document) }
 
     /// Appends the hit of one document in the query's output mode to `hits`, without allocating.
     /// Returns false, and appends nothing, if there is none after `position` or the search was
@@ -52,10 +64,12 @@ package struct LineMatcher: Sendable {
         _ document: RawSpan, key: UnsafeRawBufferPointer, version: Version,
         after position: GrepPosition?, into hits: inout HitList
     ) -> Bool {
+        // The filter runs before any line is collected, and parses the document at most once.
+        guard jsonFilter.isEmpty || hasMatch(in: document) else { return false }
         self.position = unsafe Self.progress(in: key, at: position)
         defer { self.position = nil }
         let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }
-        guard let totals, !isStopped, jsonFilter?.matches(document) ?? true else { return false }
+        guard let totals, !isStopped else { return false }
         let isValid = unsafe block.withUnsafeBytes {
             unsafe hits.append(key: key, version: version, totals, lines: $0)
         }
@@ -118,8 +132,11 @@ package struct LineMatcher: Sendable {
     mutating func hasHit(_ bytes: UnsafeRawBufferPointer) -> Bool {
         // An inverted pattern that matches every line has no hits. Key listings use this to avoid
         // reading values.
-        if query.options.inverted, case .everyLine = finder.strategy { return false }
-        var lines = HitLineIterator(isInverted: query.options.inverted)
+        if case .everyLine = finder.strategy {
+            return unsafe !query.options.inverted && !bytes.isEmpty
+        }
+        guard query.options.inverted else { return unsafe finder.count(in: bytes, upTo: 1) > 0 }
+        var lines = HitLineIterator(isInverted: true)
         return unsafe lines.next(in: bytes, &finder) != nil
     }
 

@@ -73,13 +73,13 @@ struct FilterTests {
 
     @Test("a JSON path selects and compares the expected values", arguments: pathCases)
     func jsonPaths(_ text: String, _ isFound: Bool) throws {
-        let path = try JSONPath(text)
+        let path = try JSONFilter(text)
         #expect(path.matches(Self.document) == isFound, "\(text)")
     }
 
     @Test("a document that is not a single valid JSON text never matches")
     func notJSON() throws {
-        let path = try JSONPath("$")
+        let path = try JSONFilter("$")
         let broken = [
             "", "{", "{\"a\":1}x", "[1,]", "{\"a\" 1}", "\"\u{1}\"", "01", "1.", "tru", "[1 2]",
             "\"\\x\"", "{\"a\":1,}", "nul", "+1", "\"", String(repeating: "[", count: 100_000),
@@ -96,7 +96,7 @@ struct FilterTests {
         "a malformed JSON path is rejected",
         arguments: ["", "a", "$.", "$[", "$[x]", "$.a ==", "$.a = 1"])
     func badPaths(_ text: String) {
-        #expect(throws: PatternError.self) { try JSONPath(text) }
+        #expect(throws: PatternError.self) { try JSONFilter(text) }
     }
 
     @Test(
@@ -130,7 +130,7 @@ struct FilterTests {
     @Test("corrupt JSON neither matches nor crashes", arguments: 0..<4)
     func corruptJSON(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed))
-        let path = try JSONPath("$..name == 'x'")
+        let path = try JSONFilter("$..name == 'x'")
         for _ in 0..<300 {
             var bytes = Array(Self.document.utf8)
             for _ in 0..<Int.random(in: 1...4, using: &random) {
@@ -180,7 +180,7 @@ struct FilterTests {
     }
 }
 
-extension JSONPath {
+extension JSONFilter {
     fileprivate func matches(_ text: String) -> Bool {
         let document = Array(text.utf8)
         return matches(document.span.bytes)

@@ -1,16 +1,11 @@
+import GrepvineDistCore
+
 /// Parses the syntax of `JSONPath` predicates.
 struct JSONPathParser {
     private let scalars: [Unicode.Scalar]
     private var next = 0
 
     init(_ text: String) { scalars = Array(text.unicodeScalars) }
-
-    /// Parses exactly one predicate.
-    mutating func parse() throws(PatternError) -> JSONPath {
-        let path = try path()
-        guard next == scalars.count else { throw failure("unexpected text after the path") }
-        return path
-    }
 
     /// Parses one or more predicates separated by `&&`.
     mutating func parseAll() throws(PatternError) -> [JSONPath] {

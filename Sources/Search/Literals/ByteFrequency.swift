@@ -18,8 +18,6 @@ enum ByteFrequency {
 
     /// Returns the estimated fraction of all bytes that equal `byte`.
     static func frequency(of byte: UInt8) -> Double {
-        var frequency = 1.0
-        for _ in 0..<(rarity(of: byte) / 12) { frequency /= 2 }
-        return frequency
+        1 / Double(1 << (rarity(of: byte) / 12))
     }
 }

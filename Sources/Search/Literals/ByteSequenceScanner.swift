@@ -1,49 +1,62 @@
 /// A SIMD prefilter for a sequence of byte sets. It probes three of the sets at 16 offsets at a
 /// time, and then checks each candidate against the entire sequence.
-struct ByteSequenceScanner: Sendable {
+///
+/// A scanner is immutable. It is a class so that a call does not copy its vectors.
+final class ByteSequenceScanner: Sendable {
+    private typealias Mask = SIMDMask<SIMD16<Int8>>
+
+    /// The two ranges of allowed bytes in each lane, at an offset from the sequence's start.
     private struct Probe: Sendable {
-        var offset: Int
-        var set: ByteSet
+        let offset: Int
+        let lows, widths, otherLows, otherWidths: SIMD16<UInt8>
+
+        /// Lanes beyond `sets` accept every byte.
+        init(_ sets: [ByteSet], at offset: Int) {
+            func lanes(_ field: (ByteSet) -> UInt8) -> SIMD16<UInt8> {
+                SIMD16((0..<16).map { $0 < sets.count ? field(sets[$0]) : 255 })
+            }
+            self.offset = offset
+            (lows, widths) = (lanes(\.low), lanes(\.width))
+            (otherLows, otherWidths) = (lanes(\.otherLow), lanes(\.otherWidth))
+        }
+
+        @inline(__always)
+        func members(_ bytes: UnsafeRawBufferPointer, at index: Int, isOneRange: Bool) -> Mask {
+            let vector = unsafe bytes.vector(at: index &+ offset)
+            let first = vector &- lows .<= widths
+            return isOneRange ? first : first .| (vector &- otherLows .<= otherWidths)
+        }
     }
 
+    let byteSets: [ByteSet]
     private let probes: (Probe, Probe, Probe)
     private let isOneRangeEach: Bool
     /// The number of bytes from the start of the sequence through the last byte that the SIMD scan
     /// tests.
     let maxLength: Int
-    /// The allowed byte range at each offset of the sequence, for checking a candidate with one
-    /// vector comparison. SIMD lanes past the sequence's end accept every byte.
-    private var lows = SIMD16<UInt8>.zero
-    private var widths = SIMD16<UInt8>(repeating: 255)
-    private var otherLows = SIMD16<UInt8>.zero
-    private var otherWidths = SIMD16<UInt8>(repeating: 255)
+    /// The first 16 sets, for checking a candidate with one vector comparison.
+    private let head: Probe
 
     /// The highest fraction of text offsets that this scanner may report as possible matches. Above
     /// it, running the regex automaton alone is faster.
     private static let maxCandidateRate = 1.0 / 300
 
     /// Returns nil if the sequence would yield too many candidates.
-    init?(_ byteSets: [ByteSet]) {
+    init?(_ byteSets: [ByteSet], for sample: ByteSample = ByteSample()) {
         guard Self.candidateRate(of: byteSets) <= Self.maxCandidateRate else { return nil }
-        let probeOffsets = Self.probeOffsets(of: byteSets).map {
-            Probe(offset: $0, set: byteSets[$0])
-        }
-        probes = (
-            probeOffsets[0], probeOffsets[1 % probeOffsets.count],
-            probeOffsets[2 % probeOffsets.count]
-        )
-        isOneRangeEach = probeOffsets.allSatisfy(\.set.isOneRange)
-        maxLength = (probeOffsets.map(\.offset).max() ?? 0) + 1
-        for (lane, set) in byteSets.prefix(16).enumerated() {
-            (lows[lane], widths[lane]) = (set.low, set.width)
-            (otherLows[lane], otherWidths[lane]) = (set.otherLow, set.otherWidth)
-        }
+        self.byteSets = byteSets
+        let offsets = sample.probeOffsets(of: byteSets)
+        let all = offsets.map { Probe(Array(repeating: byteSets[$0], count: 16), at: $0) }
+        probes = (all[0], all[1 % all.count], all[2 % all.count])
+        isOneRangeEach = offsets.allSatisfy { byteSets[$0].isOneRange }
+        maxLength = (offsets.max() ?? 0) + 1
+        head = Probe(byteSets, at: 0)
     }
 
     /// Estimates the fraction of offsets in typical text that pass the SIMD scan, which tests up to
     /// three of the byte sets.
     static func candidateRate(of byteSets: [ByteSet]) -> Double {
-        byteSets.isEmpty ? 1 : frequency(of: probeOffsets(of: byteSets).map { byteSets[$0] })
+        frequency(of: ByteSample().probeOffsets(of: byteSets).map { byteSets[$0] })
     }
 
     /// Estimates the fraction of offsets in typical text at which the sequence matches. Similar
@@ -53,17 +66,6 @@ struct ByteSequenceScanner: Sendable {
         return byteSets.reduce(1) { frequency, set in
             frequency * (seen.insert(set).inserted ? set.frequency : 0.5)
         }
-    }
-
-    /// Chooses up to three offsets in the sequence for the SIMD scan to test: those of the rarest
-    /// distinct byte sets, then the last offsets.
-    private static func probeOffsets(of byteSets: [ByteSet]) -> [Int] {
-        var seen: Set<ByteSet> = []
-        let ranks = byteSets.indices.map { offset in
-            let isNew = seen.insert(byteSets[offset]).inserted
-            return (rank: isNew ? byteSets[offset].frequency : 0.5, offset: -offset)
-        }
-        return ranks.sorted { $0 < $1 }.prefix(3).map { -$0.offset }
     }
 
     /// Returns the first offset in `start..<end` at which the sequence matches. Within the last 16
@@ -81,57 +83,51 @@ struct ByteSequenceScanner: Sendable {
     }
 
     private func matchesSequence(_ bytes: UnsafeRawBufferPointer, _ index: Int) -> Bool {
-        let vector = unsafe bytes.vector(at: index)
-        let members = (vector &- lows .<= widths) .| (vector &- otherLows .<= otherWidths)
-        return (.!members).isEmpty
+        unsafe (.!head.members(bytes, at: index, isOneRange: false)).isEmpty
     }
 
-    private func candidate(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
-    ) -> Int? {
-        isOneRangeEach
-            ? unsafe candidate(in: bytes, from: start, to: end) { bytes, index, probe in
-                unsafe bytes.vector(at: index + probe.offset) &- probe.set.low
-                    .<= SIMD16(repeating: probe.set.width)
-            }
-            : unsafe candidate(in: bytes, from: start, to: end) { bytes, index, probe in
-                let vector = unsafe bytes.vector(at: index + probe.offset)
-                return (vector &- probe.set.low .<= SIMD16(repeating: probe.set.width))
-                    .| (vector &- probe.set.otherLow .<= SIMD16(repeating: probe.set.otherWidth))
-            }
+    private func candidate(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
+        let last = end - maxLength
+        guard last >= 31 else {
+            return stride(from: start, through: last, by: 1).first { unsafe isCandidate(bytes, $0) }
+        }
+        return isOneRangeEach
+            ? unsafe candidate(in: bytes, from: start, through: last, isOneRange: true)
+            : unsafe candidate(in: bytes, from: start, through: last, isOneRange: false)
     }
-
-    private typealias Mask = SIMDMask<SIMD16<Int8>>
 
     @inline(__always)
     private func candidate(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
-        _ members: (UnsafeRawBufferPointer, Int, Probe) -> Mask
+        in bytes: UnsafeRawBufferPointer, from start: Int, through last: Int, isOneRange: Bool
     ) -> Int? {
-        let (one, two, three) = probes
         var index = start
-        while index + 31 + maxLength <= end {
-            let left =
-                unsafe members(bytes, index, one) .& members(bytes, index, two)
-                .& members(bytes, index, three)
-            let right =
-                unsafe members(bytes, index + 16, one) .& members(bytes, index + 16, two)
-                .& members(bytes, index + 16, three)
+        while index <= last {
+            // The final block overlaps the one before it.
+            let block = min(index, last &- 31)
+            let left = unsafe candidates(bytes, at: block, isOneRange: isOneRange)
+            let right = unsafe candidates(bytes, at: block &+ 16, isOneRange: isOneRange)
             if !(left .| right).isEmpty {
-                return left.firstLane.map { index + $0 } ?? right.firstLane.map { index + 16 + $0 }
+                let lanes = (left.bits | right.bits << 16) >> (index - block)
+                return lanes == 0 ? nil : index + lanes.trailingZeroBitCount
             }
-            index += 32
-        }
-        while index + maxLength <= end {
-            if unsafe isCandidate(bytes, index) { return index }
-            index += 1
+            index &+= 32
         }
         return nil
     }
 
+    @inline(__always)
+    private func candidates(_ bytes: UnsafeRawBufferPointer, at index: Int, isOneRange: Bool)
+        -> Mask
+    {
+        unsafe probes.0.members(bytes, at: index, isOneRange: isOneRange)
+            .& probes.1.members(bytes, at: index, isOneRange: isOneRange)
+            .& probes.2.members(bytes, at: index, isOneRange: isOneRange)
+    }
+
     private func isCandidate(_ bytes: UnsafeRawBufferPointer, _ index: Int) -> Bool {
-        unsafe probes.0.set.contains(bytes[index + probes.0.offset])
-            && probes.1.set.contains(bytes[index + probes.1.offset])
-            && probes.2.set.contains(bytes[index + probes.2.offset])
+        func passes(_ offset: Int) -> Bool {
+            unsafe byteSets[offset].contains(bytes[index + offset])
+        }
+        return passes(probes.0.offset) && passes(probes.1.offset) && passes(probes.2.offset)
     }
 }

@@ -39,9 +39,10 @@ struct ByteSet: Hashable, Sendable {
         return ByteSet(covering: bytes) ?? self
     }
 
-    init(_ byte: UInt8) {
-        (low, width) = (byte, 0)
-        (otherLow, otherWidth) = (byte, 0)
+    /// Creates the set of one or two bytes.
+    init(_ byte: UInt8, or other: UInt8) {
+        (low, width) = (min(byte, other), 0)
+        (otherLow, otherWidth) = (max(byte, other), 0)
     }
 
     var isOneRange: Bool { low == otherLow }
@@ -50,8 +51,17 @@ struct ByteSet: Hashable, Sendable {
         byte &- low <= width || byte &- otherLow <= otherWidth
     }
 
+    /// Returns the lanes whose bytes belong to the set.
+    @inline(__always)
+    func members(of vector: SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>> {
+        (vector &- SIMD16(repeating: low) .<= SIMD16(repeating: width))
+            .| (vector &- SIMD16(repeating: otherLow) .<= SIMD16(repeating: otherWidth))
+    }
+
     /// The estimated fraction of all bytes that belong to this set.
     var frequency: Double {
-        (0...UInt8.max).reduce(0) { $0 + (contains($1) ? ByteFrequency.frequency(of: $1) : 0) }
+        (low...otherLow + otherWidth).reduce(0) {
+            $0 + (contains($1) ? ByteFrequency.frequency(of: $1) : 0)
+        }
     }
 }

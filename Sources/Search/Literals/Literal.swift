@@ -13,9 +13,7 @@ struct Literal: Hashable, Sendable {
 
     /// The literal as one byte set per position.
     var byteSets: [ByteSet] {
-        zip(bytes, masks).map { byte, mask in
-            mask == 0 ? ByteSet(byte) : ByteSet(byte).union(ByteSet(byte & ~mask))
-        }
+        zip(bytes, masks).map { ByteSet($0, or: $0 & ~$1) }
     }
 
     /// The summed rarity of the literal's two rarest bytes. An increase of 12 halves the expected
@@ -28,15 +26,21 @@ struct Literal: Hashable, Sendable {
     }
 }
 
+extension Literal {
+    /// Creates a literal that is compared exactly.
+    init(_ bytes: [UInt8]) { self.init(bytes: bytes, masks: bytes.map { _ in 0 }) }
+}
+
 /// Extracts from a pattern's syntax tree the literals that every match must contain, for use as a
 /// prefilter.
 struct RequiredLiterals {
     /// All literals that the pattern matches, or nil if there are too many or they are unknown.
     private(set) var exact: [Literal]?
-    /// The most selective list of literals found so far such that every match contains at least one
-    /// of them.
-    private(set) var best: [Literal]?
+    /// The most selective lists of literals found so far, the best first. Every match contains at
+    /// least one literal of each list.
+    private var ranked: [(literals: [Literal], score: Int)] = []
 
+    private static let maxChoices = 4
     private static let maxLiterals = LiteralScanner.maxLiterals
     private static let maxLiteralLength = 256
 
@@ -49,10 +53,15 @@ struct RequiredLiterals {
         case .repetition(let item, let minCount, let maxCount, _):
             repeatItem(RequiredLiterals(item), minCount: minCount, maxCount: maxCount)
         }
+        if let exact {
+            let others = choices
+            ranked = []
+            consider([exact] + others)
+        }
     }
 
-    /// The better of `exact` and `best`, or nil if no useful literal is required.
-    var required: [Literal]? { Self.better(exact, best) }
+    /// The lists of literals of which every match contains one, the best for typical text first.
+    var choices: [[Literal]] { ranked.map(\.literals) }
 
     /// Converts a set of at most four scalars to literals. The two cases of an ASCII letter become
     /// one literal.
@@ -63,9 +72,7 @@ struct RequiredLiterals {
             return [Literal(bytes: [UInt8(scalars[1])], masks: [0x20])]
         }
         return scalars.compactMap { value in
-            guard let scalar = Unicode.Scalar(value) else { return nil }
-            let bytes = Array(String(scalar).utf8)
-            return Literal(bytes: bytes, masks: Array(repeating: 0, count: bytes.count))
+            Unicode.Scalar(value).map { Literal(Array(String($0).utf8)) }
         }
     }
 
@@ -76,14 +83,14 @@ struct RequiredLiterals {
             if let exact = part.exact, let longer = Self.product(run, exact) {
                 run = longer
             } else {
-                best = Self.better(Self.better(best, run), part.required)
+                consider([run] + part.choices)
                 isExact = false
                 // This subpattern cannot extend the literals concatenated so far, so start a new
                 // concatenation.
                 run = part.exact ?? [.empty]
             }
         }
-        best = Self.better(best, run)
+        consider([run])
         if isExact { exact = run }
     }
 
@@ -94,9 +101,9 @@ struct RequiredLiterals {
         {
             exact = exactParts.flatMap { $0 }
         }
-        let needed = parts.compactMap(\.required)
+        let needed = parts.compactMap(\.choices.first)
         if needed.count == parts.count, needed.reduce(0, { $0 + $1.count }) <= Self.maxLiterals {
-            best = needed.flatMap { $0 }
+            consider([needed.flatMap { $0 }])
         }
     }
 
@@ -108,7 +115,7 @@ struct RequiredLiterals {
             exact = itemExact + [.empty]
         }
         guard minCount > 0 else { return }
-        best = item.required
+        ranked = item.ranked
         guard let itemExact = item.exact else { return }
         var run: [Literal] = [.empty]
         for copy in 1...minCount {
@@ -116,7 +123,7 @@ struct RequiredLiterals {
             run = longer
             if copy == minCount, maxCount == minCount { exact = run }
         }
-        best = Self.better(best, run)
+        consider([run])
     }
 
     private static func product(_ left: [Literal], _ right: [Literal]) -> [Literal]? {
@@ -125,12 +132,15 @@ struct RequiredLiterals {
         return joined.allSatisfy { $0.bytes.count <= maxLiteralLength } ? joined : nil
     }
 
-    /// Returns the list with fewer and rarer literals. A list that contains the empty literal is
-    /// useless.
-    private static func better(_ left: [Literal]?, _ right: [Literal]?) -> [Literal]? {
-        guard let right, score(right) > 0 else { return left.flatMap { score($0) > 0 ? $0 : nil } }
-        guard let left, score(left) >= score(right) else { return right }
-        return left
+    /// Keeps the lists with the fewest and rarest literals, and the earlier of two equal ones. A
+    /// list that contains the empty literal is useless.
+    private mutating func consider(_ lists: [[Literal]]) {
+        for literals in lists where !ranked.contains(where: { $0.literals == literals }) {
+            let score = Self.score(literals)
+            guard score > 0 else { continue }
+            ranked.insert((literals, score), at: ranked.count { $0.score >= score })
+            if ranked.count > Self.maxChoices { ranked.removeLast() }
+        }
     }
 
     private static func score(_ literals: [Literal]) -> Int {

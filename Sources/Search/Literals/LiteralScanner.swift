@@ -1,231 +1,211 @@
-/// Finds the leftmost occurrence of one to four literals with SIMD. It compares each literal's two
-/// rarest bytes at 16 offsets at a time, and verifies only the offsets where both match.
-struct LiteralScanner: Sendable {
+/// Finds the leftmost occurrence of one to four literals with SIMD. It compares three rare bytes of
+/// each literal at 16 offsets at a time, and verifies only the offsets where all of them match.
+///
+/// A scanner is immutable. It is a class so that a call does not copy its vectors.
+final class LiteralScanner: Sendable {
     static let maxLiterals = 4
 
-    /// The offsets and values of a literal's two rarest bytes. A probe holds no references, so the
-    /// scan loop needs no reference counting.
+    private typealias Lanes = SIMDMask<SIMD16<Int8>>
+
+    /// Sixteen bytes to compare with the text at an offset from a literal's start.
     private struct Probe: Sendable {
-        var first: Int
-        var second: Int
-        var firstByte: UInt8
-        var secondByte: UInt8
-        var firstMask: UInt8
-        var secondMask: UInt8
-        /// The literal's first 16 bytes, their masks, and the lanes in use. Most literals can be
-        /// verified with one vector comparison.
-        var head: SIMD16<UInt8> = .zero
-        var headMasks: SIMD16<UInt8> = .zero
-        var headLanes: SIMD16<UInt8> = .zero
-        var count: Int
+        var offset = 0
+        var bytes = SIMD16<UInt8>(repeating: 0xff)
+        /// The bits to set in the text first. A lane with all bits set matches any byte.
+        var masks = SIMD16<UInt8>(repeating: 0xff)
 
-        init(_ literal: Literal) {
-            let ranked = literal.bytes.indices.sorted {
-                (ByteFrequency.rarity(of: literal.bytes[$1]), $0)
-                    < (ByteFrequency.rarity(of: literal.bytes[$0]), $1)
-            }
-            first = ranked[0]
-            second = ranked.count > 1 ? ranked[1] : ranked[0]
-            firstByte = literal.bytes[first]
-            secondByte = literal.bytes[second]
-            firstMask = literal.masks[first]
-            secondMask = literal.masks[second]
-            count = literal.bytes.count
-            for index in 0..<min(16, count) {
-                head[index] = literal.bytes[index]
-                headMasks[index] = literal.masks[index]
-                headLanes[index] = 0xff
+        /// Creates a probe that compares one byte of a literal, at 16 positions of the literal.
+        init(byteAt offset: Int, of literal: Literal) {
+            self.offset = offset
+            bytes = SIMD16(repeating: literal.bytes[offset])
+            masks = SIMD16(repeating: literal.masks[offset])
+        }
+
+        /// Creates a probe that compares up to 16 consecutive bytes, at one position.
+        init(bytesFrom offset: Int, of literal: Literal) {
+            self.offset = offset
+            for lane in 0..<min(16, literal.bytes.count - offset) {
+                bytes[lane] = literal.bytes[offset + lane]
+                masks[lane] = literal.masks[offset + lane]
             }
         }
 
-        /// Returns whether the literal's first 16 bytes match at `index`. The buffer must have 16
-        /// readable bytes there.
         @inline(__always)
-        func hasHead(_ bytes: UnsafeRawBufferPointer, at index: Int) -> Bool {
-            let difference = unsafe ((bytes.vector(at: index) | headMasks) ^ head) & headLanes
-            let words = unsafe unsafeBitCast(difference, to: SIMD2<UInt64>.self)
-            return words.x | words.y == 0
-        }
-
-        /// Whether either of the literal's two rarest bytes, which the scan compares, is
-        /// case-insensitive and must be masked.
-        var ignoresCase: Bool { firstMask | secondMask != 0 }
-
-        @inline(__always)
-        func candidates(
-            _ bytes: UnsafeRawBufferPointer, at index: Int, ignoresCase: Bool = true
-        ) -> SIMDMask<SIMD16<Int8>> {
-            var left = unsafe bytes.vector(at: index &+ first)
-            var right = unsafe bytes.vector(at: index &+ second)
-            if ignoresCase {
-                left |= SIMD16(repeating: firstMask)
-                right |= SIMD16(repeating: secondMask)
-            }
-            return (left .== SIMD16(repeating: firstByte))
-                .& (right .== SIMD16(repeating: secondByte))
+        func compare(_ text: UnsafeRawBufferPointer, at index: Int, isMasked: Bool = true) -> Lanes
+        {
+            let vector = unsafe text.vector(at: index &+ offset)
+            return (isMasked ? vector | masks : vector) .== bytes
         }
     }
 
-    private let literals: [Literal]
-    private let probes: [Probe]
-    private let minLength: Int
+    /// The probes of one literal. It holds no references, so a scan needs no reference counting.
+    private struct Needle: Sendable {
+        /// The literal's position in `literals`.
+        let number: Int
+        let count: Int
+        /// The bytes that the scan compares, the most selective first.
+        let rare: (Probe, Probe, Probe)
+        /// The first and the last 16 bytes, which verify most literals completely.
+        let head: Probe
+        let tail: Probe
+        let ignoresCase: Bool
+
+        init(_ literal: Literal, number: Int, _ sample: ByteSample) {
+            let probes = sample.probeOffsets(of: literal.byteSets).map {
+                Probe(byteAt: $0, of: literal)
+            }
+            self.number = number
+            count = literal.bytes.count
+            rare = (probes[0], probes[1 % probes.count], probes[2 % probes.count])
+            head = Probe(bytesFrom: 0, of: literal)
+            tail = Probe(bytesFrom: max(0, count - 16), of: literal)
+            ignoresCase = probes.contains { $0.masks[0] != 0 }
+        }
+
+        @inline(__always)
+        func candidates(_ text: UnsafeRawBufferPointer, at index: Int, isMasked: Bool = true)
+            -> Lanes
+        {
+            unsafe rare.0.compare(text, at: index, isMasked: isMasked)
+                .& rare.1.compare(text, at: index, isMasked: isMasked)
+                .& rare.2.compare(text, at: index, isMasked: isMasked)
+        }
+
+        /// Skips blocks of 64 offsets without a candidate, up to the offset `last`. The final block
+        /// overlaps the one before it, so that a short text needs no scalar loop.
+        @inline(__always)
+        func skip(in text: UnsafeRawBufferPointer, from start: Int, to last: Int, isMasked: Bool)
+            -> Int
+        {
+            @inline(__always)
+            func isEmpty(_ block: Int) -> Bool {
+                let left =
+                    unsafe candidates(text, at: block, isMasked: isMasked)
+                    .| candidates(text, at: block &+ 16, isMasked: isMasked)
+                let right =
+                    unsafe candidates(text, at: block &+ 32, isMasked: isMasked)
+                    .| candidates(text, at: block &+ 48, isMasked: isMasked)
+                return (left .| right).isEmpty
+            }
+            let lastBlock = last &- 63
+            var index = start
+            while index < lastBlock {
+                guard isEmpty(index) else { return index }
+                index &+= 64
+            }
+            return lastBlock >= 0 && isEmpty(lastBlock) ? last &+ 1 : index
+        }
+    }
+
+    let literals: [Literal]
+    private let needles: [Needle]
+    /// The first of `needles`, which is usually the only one.
+    private let needle: Needle
     /// The length in bytes of the longest literal.
     let maxLength: Int
 
-    /// Creates a scanner for one to four non-empty literals.
-    init(_ literals: [Literal]) {
+    /// Creates a scanner for one to four non-empty literals in text like `sample`.
+    init(_ literals: [Literal], for sample: ByteSample = ByteSample()) {
         precondition(
             (1...Self.maxLiterals).contains(literals.count),
             "unsupported number of literals: \(literals.count)")
         self.literals = literals
-        probes = literals.map(Probe.init)
-        minLength = literals.map(\.bytes.count).min() ?? 1
+        needles = literals.enumerated().map { Needle($1, number: $0, sample) }
+        needle = needles[0]
         maxLength = literals.map(\.bytes.count).max() ?? 1
     }
 
     /// Returns the leftmost offset at which a literal lies entirely within `start..<end`.
-    func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
-        probes.count == 1
-            ? unsafe first(probes[0], in: bytes, from: start, to: end)
-            : unsafe firstOfMany(in: bytes, from: start, to: end)
-    }
-
-    /// Counts the lines from `start` that contain the literal, up to `limit`. The scanner must have
-    /// exactly one literal.
-    func lines(in bytes: UnsafeRawBufferPointer, from start: Int, upTo limit: Int) -> Int {
-        let probe = probes[0]
-        var index = start
-        var count = 0
-        while count < limit,
-            let offset = unsafe first(probe, in: bytes, from: index, to: bytes.count)
-        {
-            count += 1
-            index = unsafe bytes.lineFeed(from: offset, to: bytes.count) + 1
-        }
-        return count
-    }
-
-    private func first(
-        _ probe: Probe, in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
-    ) -> Int? {
-        probe.ignoresCase
-            ? unsafe first(probe, in: bytes, from: start, to: end, ignoresCase: true)
-            : unsafe first(probe, in: bytes, from: start, to: end, ignoresCase: false)
+    func first(in text: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
+        needles.count == 1
+            ? unsafe first(needle, in: text, from: start, to: end)
+            : unsafe firstOfMany(in: text, from: start, to: end)
     }
 
     @inline(__always)
     private func first(
-        _ probe: Probe, in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
-        ignoresCase: Bool
+        _ needle: borrowing Needle, in text: UnsafeRawBufferPointer, from start: Int, to end: Int
     ) -> Int? {
+        let last = end &- needle.count
         var index = start
-        let lastOfFour = end - 63 - maxLength
-        while index <= lastOfFour {
-            let one = unsafe probe.candidates(bytes, at: index, ignoresCase: ignoresCase)
-            let two = unsafe probe.candidates(bytes, at: index &+ 16, ignoresCase: ignoresCase)
-            let three = unsafe probe.candidates(bytes, at: index &+ 32, ignoresCase: ignoresCase)
-            let four = unsafe probe.candidates(bytes, at: index &+ 48, ignoresCase: ignoresCase)
-            if !((one .| two) .| (three .| four)).isEmpty {
-                if let found = unsafe verified(0, probe, bytes, one, index) { return found }
-                if let found = unsafe verified(0, probe, bytes, two, index + 16) { return found }
-                if let found = unsafe verified(0, probe, bytes, three, index + 32) { return found }
-                if let found = unsafe verified(0, probe, bytes, four, index + 48) { return found }
+        guard last >= 15 else {
+            while index <= last, unsafe !matchesSlowly(needle.number, text, at: index) {
+                index += 1
             }
-            index &+= 64
+            return index <= last ? index : nil
         }
-        while index + 15 + maxLength <= end {
-            let one = unsafe probe.candidates(bytes, at: index, ignoresCase: ignoresCase)
-            if let found = unsafe verified(0, probe, bytes, one, index) { return found }
-            index += 16
+        while index <= last {
+            index =
+                needle.ignoresCase
+                ? unsafe needle.skip(in: text, from: index, to: last, isMasked: true)
+                : unsafe needle.skip(in: text, from: index, to: last, isMasked: false)
+            let stop = min(index &+ 63, last)
+            while index <= stop {
+                let block = min(index, last &- 15)
+                if let found = unsafe verified(needle, in: text, block: block, from: index) {
+                    return found
+                }
+                index = block &+ 16
+            }
         }
-        while index + maxLength <= end {
-            if unsafe matchesSlowly(0, bytes, at: index) { return index }
-            index += 1
+        return nil
+    }
+
+    /// Returns the first occurrence at one of the 16 offsets of a block, but not before `start`.
+    @inline(__always)
+    private func verified(
+        _ needle: borrowing Needle, in text: UnsafeRawBufferPointer, block: Int, from start: Int
+    ) -> Int? {
+        let candidates = unsafe needle.candidates(text, at: block)
+        guard !candidates.isEmpty else { return nil }
+        var lanes = candidates.bits & UInt32.max &<< UInt32(truncatingIfNeeded: start &- block)
+        while lanes != 0 {
+            let index = block &+ lanes.trailingZeroBitCount
+            if unsafe matches(needle, text, at: index) { return index }
+            lanes &= lanes &- 1
         }
         return nil
     }
 
     @inline(__always)
-    private func matches(
-        _ literal: Int, _ probe: Probe, _ bytes: UnsafeRawBufferPointer, at index: Int
-    ) -> Bool {
-        if index + 16 <= bytes.count {
-            guard unsafe probe.hasHead(bytes, at: index) else { return false }
-            if probe.count <= 16 { return true }
+    private func matches(_ needle: borrowing Needle, _ text: UnsafeRawBufferPointer, at index: Int)
+        -> Bool
+    {
+        if index &+ 16 <= text.count {
+            let equal =
+                unsafe needle.head.compare(text, at: index)
+                .& needle.tail.compare(text, at: index)
+            guard (.!equal).isEmpty else { return false }
+            if needle.count <= 32 { return true }
         }
-        return unsafe matchesSlowly(literal, bytes, at: index)
+        return unsafe matchesSlowly(needle.number, text, at: index)
     }
 
-    private func matchesSlowly(
-        _ literal: Int, _ bytes: UnsafeRawBufferPointer, at index: Int
-    ) -> Bool {
+    @inline(never)
+    private func matchesSlowly(_ literal: Int, _ text: UnsafeRawBufferPointer, at index: Int)
+        -> Bool
+    {
         for offset in literals[literal].bytes.indices {
-            let byte = unsafe bytes[index + offset] | literals[literal].masks[offset]
+            let byte = unsafe text[index + offset] | literals[literal].masks[offset]
             if byte != literals[literal].bytes[offset] { return false }
         }
         return true
     }
 
-    @inline(__always)
-    private func verified(
-        _ literal: Int, _ probe: Probe, _ bytes: UnsafeRawBufferPointer,
-        _ candidates: SIMDMask<SIMD16<Int8>>,
-        _ index: Int
-    ) -> Int? {
-        var lanes = unsafe unsafeBitCast(candidates, to: SIMD2<UInt64>.self)
-        for half in 0..<2 {
-            while lanes[half] != 0 {
-                let lane = lanes[half].littleEndian.trailingZeroBitCount / 8
-                if unsafe matches(literal, probe, bytes, at: index + 8 * half + lane) {
-                    return index + 8 * half + lane
-                }
-                lanes[half] &= ~(UInt64(0xff) << UInt64(8 * lane)).littleEndian
+    /// Scans a window of offsets for each literal in turn. The windows grow, so that the work
+    /// beyond the leftmost occurrence is proportional to its distance, but they fit the L1 cache.
+    @inline(never)
+    private func firstOfMany(in text: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int?
+    {
+        var (index, width) = (start, 256)
+        while index < end {
+            var limit = index + width
+            for number in needles.indices {
+                let stop = min(end, limit + needles[number].count - 1)
+                limit = unsafe first(needles[number], in: text, from: index, to: stop) ?? limit
             }
-        }
-        return nil
-    }
-
-    private func firstOfMany(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
-    ) -> Int? {
-        var index = start
-        while let block = unsafe nextBlock(in: bytes, from: index, to: end) {
-            var found: Int?
-            for literal in literals.indices {
-                let probe = probes[literal]
-                let candidates = unsafe probe.candidates(bytes, at: block)
-                if let offset = unsafe verified(literal, probe, bytes, candidates, block) {
-                    found = min(found ?? offset, offset)
-                }
-            }
-            if let found { return found }
-            index = block + 16
-        }
-        index = max(index, end - 15 - maxLength)
-        while index + minLength <= end {
-            for literal in literals.indices where index + literals[literal].bytes.count <= end {
-                if unsafe matchesSlowly(literal, bytes, at: index) { return index }
-            }
-            index += 1
-        }
-        return nil
-    }
-
-    /// Returns the start of the next block of 16 offsets in which the two rarest bytes of some
-    /// literal match.
-    private func nextBlock(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int
-    ) -> Int? {
-        // With two literals, the second is probed twice, which saves a branch in the loop.
-        let (one, two) = (probes[0], probes[1])
-        let (three, four) = (probes[min(2, probes.count - 1)], probes[probes.count - 1])
-        var index = start
-        while index + 15 + maxLength <= end {
-            let left = unsafe one.candidates(bytes, at: index) .| two.candidates(bytes, at: index)
-            var right = unsafe three.candidates(bytes, at: index)
-            if probes.count == 4 { right .|= unsafe four.candidates(bytes, at: index) }
-            if !(left .| right).isEmpty { return index }
-            index += 16
+            if limit < index + width { return limit }
+            (index, width) = (limit, min(2 * width, 4096))
         }
         return nil
     }

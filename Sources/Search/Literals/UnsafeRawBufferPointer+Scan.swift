@@ -7,14 +7,24 @@ extension UnsafeRawBufferPointer {
 
     /// Returns the offset of the first line feed in `start..<end`, or `end`.
     func lineFeed(from start: Int, to end: Int) -> Int {
+        unsafe firstNearby(10, from: start, to: end)
+    }
+
+    @inline(__always)
+    private func firstNearby(_ byte: UInt8, from start: Int, to end: Int) -> Int {
         var index = start
-        let feed = SIMD16<UInt8>(repeating: 10)
+        let wanted = SIMD16<UInt8>(repeating: byte)
         while index + 16 <= end {
-            if let lane = unsafe (vector(at: index) .== feed).firstLane { return index + lane }
+            if let lane = unsafe (vector(at: index) .== wanted).firstLane { return index + lane }
             index += 16
         }
-        while index < end, unsafe self[index] != 10 { index += 1 }
-        return index
+        guard index < end, end >= 16 else {
+            while index < end, unsafe self[index] != byte { index += 1 }
+            return index
+        }
+        // The final block overlaps the bytes before `index`.
+        let lanes = unsafe (vector(at: end - 16) .== wanted).bits >> (index - (end - 16))
+        return lanes == 0 ? end : index + lanes.trailingZeroBitCount
     }
 
     /// Returns the offset of the first `byte` in `start..<end`, or `end`. Optimised for long
@@ -30,8 +40,7 @@ extension UnsafeRawBufferPointer {
             if !((one .| two) .| (three .| four)).isEmpty { break }
             index += 64
         }
-        while index < end, unsafe self[index] != byte { index += 1 }
-        return index
+        return unsafe firstNearby(byte, from: index, to: end)
     }
 
     /// Returns the start of the line that contains `index`, looking back no further than `start`.
@@ -80,6 +89,16 @@ extension SIMDMask where Storage == SIMD16<Int8> {
     var isEmpty: Bool {
         let words = unsafe unsafeBitCast(self, to: SIMD2<UInt64>.self)
         return words.x | words.y == 0
+    }
+
+    /// The mask as 16 bits, with the first lane in the lowest.
+    @inline(__always)
+    var bits: UInt32 {
+        // Each lane keeps a bit of its own, and the product sums them in its highest byte.
+        let words = unsafe unsafeBitCast(self, to: SIMD2<UInt64>.self)
+        let low = (words.x.littleEndian & 0x8040_2010_0804_0201) &* 0x0101_0101_0101_0101
+        let high = (words.y.littleEndian & 0x8040_2010_0804_0201) &* 0x0101_0101_0101_0101
+        return UInt32(truncatingIfNeeded: low >> 56 | (high >> 56) << 8)
     }
 
     @inline(__always)
