@@ -60,12 +60,15 @@ package struct LineMatcher: Sendable {
     /// Appends the hit of one document in the query's output mode to `hits`, without allocating.
     /// Returns false, and appends nothing, if there is none after `position` or the search was
     /// stopped.
+    ///
+    /// - Parameter hasPassedFilter: Whether `hasMatch` or `passesFilter` has accepted the document,
+    ///   which then is not parsed again.
     package mutating func search(
         _ document: RawSpan, key: UnsafeRawBufferPointer, version: Version,
-        after position: GrepPosition?, into hits: inout HitList
+        after position: GrepPosition?, hasPassedFilter: Bool = false, into hits: inout HitList
     ) -> Bool {
         // The filter runs before any line is collected, and parses the document at most once.
-        guard jsonFilter.isEmpty || hasMatch(in: document) else { return false }
+        guard hasPassedFilter || jsonFilter.isEmpty || hasMatch(in: document) else { return false }
         self.position = unsafe Self.progress(in: key, at: position)
         defer { self.position = nil }
         let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }
