@@ -2,297 +2,182 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// Scans segments for documents that match a query. Also counts their matching lines when the query
-/// asks only for counts. Collections are not matched during the scan, which only rules them out.
-struct DocumentScanner {
-    /// A string that matches the query, or a collection that may.
-    struct MatchedDocument {
-        /// The document's record. It points into a segment of the search task's snapshot, which
-        /// stays alive as long as the task.
-        let record: RecordView
-        /// The number of matching lines, or 1 when the query does not count lines.
-        var lineCount: Int
-    }
+/// A string that matches the query, or a collection that may.
+struct MatchedDocument {
+    /// The document's record. It points into a segment of the search task's snapshot, which stays
+    /// alive as long as the task.
+    let record: RecordView
+    /// The number of matching lines, or 1 when the query does not count lines.
+    let lineCount: Int
+}
 
-    private var task: SearchTask
+/// Decides which records match a query, and accounts for the work (rule G3). Collections are not
+/// matched here: the scanner only rules them and their chunks out.
+struct DocumentScanner {
+    let task: SearchTask
     let selector: DocumentSelector
-    let plan: TrigramPlan
     var matcher: LineMatcher
-    /// A fast scanner for bytes that every match must contain, run over many records at once. Nil
-    /// when each document must be searched separately.
-    private let prefilter: RegionPrefilter?
-    private(set) var found: [MatchedDocument] = []
+    /// A fast scanner for bytes that every matching element contains, or nil if collections have to
+    /// be decoded first.
+    private var elementPrefilter: RegionPrefilter?
     private var collections = CollectionCandidates()
     private var locator: RecordLocator
-    private(set) var work = SearchStats()
-    /// The serial number of a segment that is corrupt on disk. When set, `found` is incomplete.
+    var work = SearchStats()
+    /// The serial number of a segment that is corrupt on disk. When set, matches may be missing.
     var corruptSegment: UInt64? { corruptScannedSegment ?? locator.corruptSegment }
     private var corruptScannedSegment: UInt64?
     /// Whether the scan used up its byte budget before it finished.
     private(set) var isBudgetExhausted = false
+    /// Whether chunks must be inspected, because they decide which collections are candidates.
+    private(set) var seeksChunks: Bool
+    private let requiresMatchingLine: Bool
+    private let hasFilter: Bool
     private let maxBytes: UInt64
     private let maxLines: Int
-    /// The number of bytes scanned between checks of the deadline and the byte budget.
-    private static let checkInterval = 128 << 10
+    private var bytesUntilPoll = Self.pollInterval
+    /// The first values that were searched. Nil once the matcher has adapted to them.
+    private var sample: ByteSample? = ByteSample()
+
+    /// The number of bytes visited between checks of the deadline.
+    private static let pollInterval = 128 << 10
+    /// The number of bytes after which a search is worth adapting to its data.
+    private static let bytesBeforeAdapting: UInt64 = 64 << 10
 
     init(_ task: SearchTask) throws(PatternError) {
         self.task = task
         selector = try DocumentSelector(task.query)
         matcher = try LineMatcher(task.query)
-        plan = try TrigramPlan(task.query)
-        prefilter = task.query.requiresMatchingLine ? matcher.regionPrefilter : nil
+        requiresMatchingLine = task.query.requiresMatchingLine
+        hasFilter = task.query.filter.jsonPath != nil
+        seeksChunks = requiresMatchingLine && task.hasCollections
+        if requiresMatchingLine, let prefilter = matcher.regionPrefilter,
+            prefilter.findsEscapedElements
+        {
+            elementPrefilter = prefilter
+        }
         locator = RecordLocator(task.snapshot)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         maxLines = task.query.output == .lineCounts ? task.query.limitPerDocument ?? .max : 1
     }
 
-    /// Returns false once the search has scanned its maximum number of bytes (rule G3).
+    /// Returns false once the search has scanned its maximum number of bytes.
     mutating func hasBudgetLeft() -> Bool {
         if work.scannedBytes >= maxBytes { isBudgetExhausted = true }
         return !isBudgetExhausted
     }
 
-    /// Scans regions of one segment. Returns false if `shouldStop` or the byte budget ended the
-    /// scan early.
-    mutating func scan(
-        _ regions: [CandidateRegions.Region], of segment: SegmentSnapshot, shouldStop: () -> Bool
-    ) -> Bool {
-        for region in regions {
-            let isComplete =
-                if let scope = task.query.scope {
-                    !shouldStop() && scan(region, of: segment, within: scope, shouldStop)
-                } else {
-                    !shouldStop() && hasBudgetLeft() && scan(region, of: segment, shouldStop)
-                }
-            guard isComplete else {
-                // The last document's line count may be incomplete, so drop that document.
-                if isBudgetExhausted, maxLines > 1, !found.isEmpty { found.removeLast() }
-                collections.removeChunked()
-                return false
-            }
-        }
-        return true
+    /// Whether the budget or the matcher has ended the scan.
+    var hasEnded: Bool { mutating get { isBudgetExhausted || matcher.isStopped } }
+
+    /// Counts bytes that were searched or passed over. Returns true if the scan must be
+    /// interrupted, which `poll` decides at intervals.
+    @inline(__always)
+    mutating func isInterrupted(after bytes: Int, _ poll: () -> Bool) -> Bool {
+        bytesUntilPoll -= bytes
+        guard bytesUntilPoll <= 0 else { return false }
+        bytesUntilPoll = Self.pollInterval
+        return poll()
     }
 
-    private mutating func scan(
-        _ region: CandidateRegions.Region, of segment: SegmentSnapshot, _ shouldStop: () -> Bool
-    ) -> Bool {
-        guard let prefilter else { return scanRecords(region, of: segment, shouldStop) }
-        guard scanRegion(region, of: segment, prefilter, shouldStop) else { return false }
-        if task.hasCollections, !prefilter.findsEscapedElements {
-            addCollections(in: region, of: segment)
-        }
-        return true
-    }
-
-    /// Scans only those records of a region that belong to keys in `scope`. The values of other
-    /// keys are not read, and do not count towards the byte budget.
-    private mutating func scan(
-        _ region: CandidateRegions.Region, of segment: SegmentSnapshot, within scope: KeyScope,
-        _ shouldStop: () -> Bool
-    ) -> Bool {
-        var offset = region.record
-        var nextCheck = offset + Self.checkInterval
-        while offset < region.range.upperBound {
-            let record = segment.record(at: offset)
-            if record.isCorruptSentinel {
-                corruptScannedSegment = segment.serial
-            } else if !segment.isDead(at: offset), covers(record, within: scope) {
-                let range = (offset..<offset + record.size).clamped(to: region.range)
-                let part = CandidateRegions.Region(range: range, record: offset)
-                guard hasBudgetLeft(), scan(part, of: segment, shouldStop) else { return false }
-            }
-            offset += record.size
-            if offset >= nextCheck {
-                if shouldStop() { return false }
-                nextCheck = offset + Self.checkInterval
-            }
-        }
-        return true
-    }
-
-    /// Returns whether the search covers a record. A chunk has the scope of its collection.
-    private func covers(_ record: RecordView, within scope: KeyScope) -> Bool {
+    /// Returns whether the search covers a live record. The value is not read.
+    @inline(__always)
+    mutating func covers(_ record: RecordView, of segment: borrowing SegmentSnapshot) -> Bool {
+        if segment.isCold, record.isCorruptSentinel { corruptScannedSegment = segment.serial }
         guard record.contentType == .chunk else { return task.isInScope(record, selector) }
-        guard task.partitions.contains(record.partition),
-            let owner = InternalKey.parseChunk(Array(record.key))
+        return seeksChunks && coversChunk(record)
+    }
+
+    /// Returns whether a chunk belongs to a collection in the search's partitions, prefix and
+    /// scope.
+    private func coversChunk(_ record: RecordView) -> Bool {
+        guard !record.isTombstone, task.partitions.contains(record.partition) else { return false }
+        if task.query.keyPrefix.isEmpty, task.query.scope == nil { return true }
+        guard let key = InternalKey.parseChunk(Array(record.key))?.collection.bytes
         else { return false }
-        return scope.contains(owner.collection.bytes)
+        return key.starts(with: task.query.keyPrefix) && task.query.scope?.contains(key) != false
     }
 
-    /// Makes every collection and chunk in a region a candidate.
-    private mutating func addCollections(
-        in region: CandidateRegions.Region, of segment: SegmentSnapshot
-    ) {
-        var offset = region.record
-        while offset < region.range.upperBound {
-            let record = segment.record(at: offset)
-            if record.isCorruptSentinel { corruptScannedSegment = segment.serial }
-            if record.holdsElements { addCandidate(record, at: offset, of: segment) }
-            offset += record.size
+    /// Searches a record that the search covers. The result is meaningless if `hasEnded`.
+    ///
+    /// - Parameter slices: The only ranges of the segment that may hold a matching line, or nil to
+    ///   search the entire value.
+    mutating func inspect(
+        _ record: RecordView, of segment: borrowing SegmentSnapshot, slices: [Range<Int>]? = nil
+    ) -> MatchedDocument? {
+        guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
+        if slices == nil { work.scannedBytes += UInt64(record.size) }
+        if record.holdsElements { return inspectElements(record) }
+        work.documents += 1
+        if sample != nil { learn(from: record) }
+        guard requiresMatchingLine else {
+            return matcher.hasMatch(in: record.value.bytes)
+                ? MatchedDocument(record: record, lineCount: 1) : nil
         }
+        let lineCount =
+            if let slices { countLines(in: slices, of: segment) } else {
+                matcher.count(in: record.value, upTo: maxLines)
+            }
+        guard lineCount > 0, !hasFilter || matcher.passesFilter(record.value.bytes)
+        else { return nil }
+        return MatchedDocument(record: record, lineCount: lineCount)
     }
 
-    /// Notes a small collection, a root or a chunk that may match.
-    private mutating func addCandidate(
-        _ record: RecordView, at offset: Int, of segment: SegmentSnapshot
-    ) {
-        guard !segment.isDead(at: offset), !record.isTombstone else { return }
-        if record.contentType != .chunk {
-            guard task.isInScope(record, selector), verifyIntegrity(record, of: segment)
-            else { return }
-            collections.add(collection: record)
-        } else if task.query.requiresMatchingLine, task.partitions.contains(record.partition),
-            verifyIntegrity(record, of: segment)
-        {
-            // Any other query scans every record, and so finds the root itself.
-            collections.add(chunk: record)
-        }
-    }
-
-    /// Runs the prefilter once over all bytes of a region, including record headers and keys.
-    /// Candidates outside a value, or in a document that the query excludes, are ignored.
-    private mutating func scanRegion(
-        _ region: CandidateRegions.Region, of segment: SegmentSnapshot,
-        _ prefilter: RegionPrefilter,
-        _ shouldStop: () -> Bool
-    ) -> Bool {
-        let end = region.range.upperBound
-        var position = region.range.lowerBound
-        var offset = region.record
-        var stop = position
-        while position < end {
-            if position >= stop {
-                if stop > region.range.lowerBound, shouldStop() || !hasBudgetLeft() { return false }
-                let reached = min(end, position + Self.checkInterval)
-                work.scannedBytes += UInt64(reached - stop)
-                stop = reached
-            }
-            // Read slightly past `stop`, the next deadline check, because a possible match may
-            // start before it and end after it.
-            let last = min(end, stop + prefilter.maxLength - 1)
-            guard let candidate = prefilter.next(in: segment.bytes, from: position, to: last) else {
-                position = stop
-                continue
-            }
-            var record = segment.record(at: offset)
-            while offset + record.size <= candidate {
-                offset += record.size
-                record = segment.record(at: offset)
-            }
-            position = inspect(at: record, offset, of: segment, candidate: candidate, before: end)
-            if matcher.isStopped { return false }
-        }
-        work.scannedBytes += UInt64(end - stop)
-        return true
-    }
-
-    /// Checks whether the possible match that the prefilter found in `record` is a real one.
-    /// Returns the segment offset at which the scan resumes.
-    private mutating func inspect(
-        at record: RecordView, _ offset: Int, of segment: SegmentSnapshot, candidate: Int,
-        before end: Int
+    private mutating func countLines(
+        in slices: [Range<Int>], of segment: borrowing SegmentSnapshot
     ) -> Int {
-        let start = offset + record.valueStart
-        if candidate < start { return start }
-        let next = offset + record.size
-        if candidate >= start + record.valueLength, !record.isCorruptSentinel { return next }
-        if record.holdsElements {
-            if prefilter?.findsEscapedElements == true {
-                addCandidate(record, at: offset, of: segment)
-            }
-            return next
+        var count = 0
+        for slice in slices where count < maxLines && !matcher.isStopped {
+            work.scannedBytes += UInt64(slice.count)
+            let lines = UnsafeRawBufferPointer(rebasing: segment.bytes[slice])
+            count += matcher.count(in: lines, upTo: maxLines - count)
         }
-        // A document that already matched has passed the filters and may have more matching lines.
-        guard canCountMoreLines(record),
-            isLastFound(record) || !segment.isDead(at: offset) && task.isInScope(record, selector)
-        else {
-            if record.isCorruptSentinel { corruptScannedSegment = segment.serial }
-            return next
-        }
-        guard isLastFound(record) || verifyIntegrity(record, of: segment) else { return next }
-        let lines = UnsafeRawBufferPointer(
-            rebasing: segment.bytes[start..<min(start + record.valueLength, end)])
-        let (isMatch, resumeOffset) = matcher.verify(around: candidate - start, in: lines)
-        if isMatch { add(record, 1) }
-        return canCountMoreLines(record) ? min(next, start + resumeOffset) : next
+        return count
     }
 
-    /// Searches the records of a region one at a time, without a prefilter.
-    private mutating func scanRecords(
-        _ region: CandidateRegions.Region, of segment: SegmentSnapshot, _ shouldStop: () -> Bool
+    /// Returns a small collection or a root that may match, and notes a chunk that may.
+    private mutating func inspectElements(_ record: RecordView) -> MatchedDocument? {
+        if let elementPrefilter,
+            elementPrefilter.next(in: record.value, from: 0, to: record.valueLength) == nil
+        {
+            return nil
+        }
+        guard record.contentType == .chunk else {
+            return MatchedDocument(record: record, lineCount: 1)
+        }
+        collections.add(chunk: record)
+        return nil
+    }
+
+    /// Samples a value, and lets the matcher choose its literals once enough has been searched.
+    private mutating func learn(from record: RecordView) {
+        guard !task.query.selectsEveryDocument else {
+            sample = nil
+            return
+        }
+        sample?.add(record.value)
+        guard work.scannedBytes >= Self.bytesBeforeAdapting, sample?.isFull == true,
+            let sample = sample.take()
+        else { return }
+        matcher.adapt(to: sample)
+    }
+
+    @inline(__always)
+    private mutating func verifyIntegrity(
+        _ record: RecordView, of segment: borrowing SegmentSnapshot
     ) -> Bool {
-        var offset = region.record
-        let end = region.range.upperBound
-        var counted = region.range.lowerBound
-        while offset < end {
-            let record = segment.record(at: offset)
-            if record.isCorruptSentinel { corruptScannedSegment = segment.serial }
-            if record.holdsElements {
-                addCandidate(record, at: offset, of: segment)
-            } else if canCountMoreLines(record), !segment.isDead(at: offset),
-                task.isInScope(record, selector),
-                verifyIntegrity(record, of: segment)
-            {
-                let start = offset + record.valueStart
-                let lines = (start..<start + record.valueLength).clamped(to: region.range)
-                inspect(into: record, UnsafeRawBufferPointer(rebasing: segment.bytes[lines]))
-                if matcher.isStopped { return false }
-            }
-            offset += record.size
-            if offset >= counted + Self.checkInterval || offset >= end {
-                work.scannedBytes += UInt64(max(0, min(offset, end) - counted))
-                counted = max(counted, min(offset, end))
-                if offset < end, shouldStop() || !hasBudgetLeft() { return false }
-            }
-        }
-        return true
-    }
-
-    private mutating func verifyIntegrity(_ record: RecordView, of segment: SegmentSnapshot) -> Bool
-    {
-        if segment.isIntact(record) { return true }
+        if !segment.isCold || segment.isIntact(record) { return true }
         corruptScannedSegment = segment.serial
         return false
     }
 
-    /// Searches `lines`, which are complete lines covering all or part of a document.
-    private mutating func inspect(into record: RecordView, _ lines: UnsafeRawBufferPointer) {
-        work.documents += 1
-        if !task.query.requiresMatchingLine {
-            if matcher.hasMatch(in: record.value.bytes) { add(record, 1) }
-        } else if maxLines == 1 {
-            if matcher.hasMatchingLine(in: lines) { add(record, 1) }
-        } else {
-            add(record, matcher.count(in: lines, upTo: maxLines))
+    /// Returns the roots of the collections that have a candidate chunk, in key order. Call once,
+    /// after every chunk has been inspected.
+    mutating func takeRoots() -> [MatchedDocument] {
+        seeksChunks = false
+        return collections.takeRoots(task, selector, &locator).map {
+            MatchedDocument(record: $0, lineCount: 1)
         }
     }
-
-    /// Returns whether `record` is the last entry of `found`.
-    private func isLastFound(_ record: RecordView) -> Bool {
-        !found.isEmpty && found[found.count - 1].record.start == record.start
-    }
-
-    /// Returns whether the record's line count is still below `maxLines`.
-    private func canCountMoreLines(_ record: RecordView) -> Bool {
-        !isLastFound(record) || found[found.count - 1].lineCount < maxLines
-    }
-
-    private mutating func add(_ record: RecordView, _ lines: Int) {
-        guard lines > 0, !matcher.isStopped else { return }
-        if isLastFound(record) {
-            let last = found.count - 1
-            found[last].lineCount = min(maxLines, found[last].lineCount + lines)
-        } else {
-            // Count the document in the search statistics. Without a prefilter, `inspect(into:_:)`
-            // has already done so.
-            if prefilter != nil { work.documents += 1 }
-            found.append(MatchedDocument(record: record, lineCount: lines))
-        }
-    }
-
-    /// Adds the index lookup statistics of a segment to `work`.
-    mutating func addWork(_ regions: CandidateRegions) { work += regions.work }
 
     /// Returns the record at a location, or nil if the snapshot has no intact one there.
     mutating func record(at location: RecordLocation) -> RecordView? {
@@ -304,7 +189,7 @@ struct DocumentScanner {
         return nil
     }
 
-    /// Returns whether one document may match, without adding it to `found`.
+    /// Returns whether a document that no scan has inspected may match.
     mutating func mayMatch(_ record: RecordView) -> Bool {
         work.scannedBytes += UInt64(record.size)
         if record.holdsElements { return true }
@@ -314,7 +199,7 @@ struct DocumentScanner {
 
     /// Searches a collection for `task`, which may be a later task that shares this scan.
     ///
-    /// - Parameter wasScanned: Whether a scan has covered all chunks and ruled some of them out.
+    /// - Parameter wasScanned: Whether a scan has inspected all chunks and ruled some of them out.
     mutating func searchCollection(
         _ record: RecordView, for task: SearchTask, wasScanned: Bool
     ) -> DocumentHit? {
@@ -325,36 +210,8 @@ struct DocumentScanner {
         }
         guard let reader = CollectionReader(record, &locator) else { return nil }
         var search = CollectionSearch(reader, task)
-        let candidates = wasScanned && task.query.requiresMatchingLine ? collections.chunks : nil
-        let hit = search.run(&matcher, &locator, candidates: candidates)
+        let hit = search.run(&matcher, &locator, candidates: wasScanned ? collections.chunks : nil)
         if !wasScanned { work.scannedBytes += UInt64(search.reader.chunkBytes) }
         return hit
-    }
-
-    /// Makes the chunked collections whose roots are in unindexed bytes the only chunked
-    /// candidates. Key-order iteration visits all other roots, whichever segments hold the chunks.
-    mutating func keepUnindexedRoots() {
-        guard task.hasCollections, task.query.requiresMatchingLine else { return }
-        collections.removeChunked()
-        collections.add(roots: locator.unindexedRoots())
-    }
-
-    /// Clears `found` and restricts the rest of the scan to keys after `key`.
-    mutating func restart(after key: Key?) {
-        (found, collections) = ([], CollectionCandidates())
-        if let key { task.after = key }
-    }
-
-    /// Adds the candidate collections to `found` and sorts it by key. Sorting can take long, so
-    /// `pause` is called every 1,024 comparisons.
-    mutating func finishScan(pause: () -> Void) {
-        let candidates = collections.take(task, selector, &locator)
-        found += candidates.map { MatchedDocument(record: $0, lineCount: 1) }
-        var comparisons = 0
-        found.sort {
-            comparisons += 1
-            if comparisons % 1024 == 0 { pause() }
-            return $0.record.precedes($1.record)
-        }
     }
 }

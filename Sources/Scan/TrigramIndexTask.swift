@@ -14,14 +14,14 @@ package struct TrigramIndexTask: Sendable {
         self.blockSize = blockSize
     }
 
-    /// Builds the index by reading the entire segment, at about 150 MB/s, unless `shouldStop`
+    /// Builds the index by reading the entire segment, unless `shouldStop`
     /// cancels it. The index is stored in a file if `directory` is given.
     package func run(
         in buffers: IndexBuildBuffers = IndexBuildBuffers(), directory: String? = nil,
         shouldStop: () -> Bool = { false }
     ) -> IndexBuildResult {
         let segment = order.snapshot
-        var builder = SegmentIndexBuilder(segment.bytes, blockSize: blockSize, in: buffers)
+        var builder = SegmentIndexBuilder(segment.bytes, sliceSize: blockSize, in: buffers)
         var offset = 0
         var nextCheck = Self.checkInterval
         while offset < segment.tail {
@@ -33,28 +33,36 @@ package struct TrigramIndexTask: Sendable {
             guard segment.isIntact(record) else {
                 return IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
             }
-            let key = offset + RecordLayout.headerSize
-            let value = offset + record.valueStart
-            if record.isTombstone || segment.isDead(at: offset) {
-                builder.skip(record: offset)
-            } else if record.contentType == .chunkByName {
-                builder.add(record: offset, key: key..<value, text: [])
-            } else if record.holdsElements {
-                let text = DecodedElements.textToIndex(of: Array(record.value), record.contentType)
-                builder.add(record: offset, key: key..<value, text: text)
-            } else {
-                builder.add(
-                    record: offset, key: key..<value, value: value..<value + record.valueLength)
+            if !record.isTombstone, !segment.isDead(at: offset) {
+                builder.add(Self.input(record, at: offset))
             }
             offset += record.size
         }
-        let parts = builder.finish()
+        let parts = builder.finish(
+            maxBytes: max(segment.tail / Self.bytesPerIndexByte, Self.minBlocksOfIndex * blockSize),
+            decode: { offset in
+                let record = segment.record(at: offset)
+                return DecodedElements.textToIndex(of: Array(record.value), record.contentType)
+            }, shouldStop: shouldStop)
+        guard let parts else { return failureReport }
         return IndexBuildResult(
             order: order,
             index: SerializedSearchIndex(parts: parts.all, covered: segment.tail, in: directory))
     }
 
-    /// The number of bytes indexed between calls to `shouldStop`.
+    private static func input(_ record: RecordView, at offset: Int) -> IndexInput {
+        let key = offset + RecordLayout.headerSize
+        let value = offset + record.valueStart
+        let length = record.contentType == .chunkByName ? 0 : record.valueLength
+        return IndexInput(
+            record: offset..<offset + record.size, key: key..<key + record.keyLength,
+            value: record.holdsElements ? nil : value..<value + length, partition: record.partition)
+    }
+
+    /// An index may take one byte for this many bytes of the segment, or the size of a few blocks
+    /// if that is more.
+    private static let (bytesPerIndexByte, minBlocksOfIndex) = (6, 8)
+    /// The number of bytes read between calls to `shouldStop`.
     private static let checkInterval = 256 << 10
 
     /// The report for a task that could not be started or did not finish.
@@ -75,8 +83,8 @@ extension TrigramIndexView {
     init?(_ index: SerializedSearchIndex) {
         guard index.partCount == SegmentIndexParts.count else { return nil }
         self.init(
-            header: IndexSection(index.part(0)), blockCount: IndexSection(index.part(1)),
-            documentCount: IndexSection(index.part(2)), dictionary: IndexSection(index.part(3)),
+            header: IndexSection(index.part(0)), documents: IndexSection(index.part(1)),
+            slices: IndexSection(index.part(2)), dictionary: IndexSection(index.part(3)),
             postings: IndexSection(index.part(4)))
         guard segmentBytes == index.covered else { return nil }
     }

@@ -54,7 +54,7 @@ struct GrepBudgetTests {
         #expect(result.summary.isComplete && result.hits.count == 50)
     }
 
-    @Test("a search in key order that reaches its byte limit returns a prefix of the hits")
+    @Test("an indexed search that reaches its byte limit returns the hits that it has found")
     func walk() throws {
         let fixture = SearchFixture(segmentSize: 1 << 20, blockSize: 8192)
         for number in 0..<4000 {
@@ -71,7 +71,8 @@ struct GrepBudgetTests {
         let (hits, last) = try SearchFixture.report(query, snapshot)
         #expect(last.state == .byteLimitReached)
         #expect((1..<200).contains(hits.count))
-        #expect(hits.map(\.key) == all.prefix(hits.count).map(\.key))
+        let keys = Set(hits.map(\.key))
+        #expect(hits.map(\.key) == all.map(\.key).filter(keys.contains))
         #expect(last.work.scannedBytes < 110_000)
     }
 

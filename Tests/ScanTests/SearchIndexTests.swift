@@ -101,8 +101,9 @@ struct SearchIndexTests {
             let without = try SearchFixture.run(query, plain)
             #expect(with.hits == hits, "\(query)")
             #expect(without.hits == hits, "\(query)")
-            #expect(without.work.skippedBytes == 0)
-            skipped += with.work.skippedBytes
+            #expect(with.work.scannedBytes <= without.work.scannedBytes)
+            skipped +=
+                without.work.scannedBytes - min(without.work.scannedBytes, with.work.scannedBytes)
         }
         return skipped
     }
@@ -174,7 +175,7 @@ struct SearchIndexTests {
         #expect(none.hits == [])
         #expect(none.work.candidateBlocks == 0)
         let scan = try SearchFixture.run(GrepQuery("w..d"), fixture.snapshot(withIndex: true))
-        #expect(scan.work.skippedBytes == 0)
+        #expect(scan.work.scannedBytes > 900_000)
         #expect(scan.hits.count == 3000)
     }
 }

@@ -126,6 +126,22 @@ struct IndexingTests {
         #expect(store.statistics.allocatedBytes == TestStore().statistics.allocatedBytes)
     }
 
+    @Test("periodic compaction leaves indexed segments alone until writes pause")
+    func compactionWaits() throws {
+        let store = TestStore(segmentSize: 1 << 17)
+        for number in 0..<4000 { store.merge(Self.record(number)) }
+        Self.advanceIdleTicks(store)
+        while let job = store.store.nextToIndex() {
+            #expect(store.attach(try Self.index(100, covering: job), to: job))
+        }
+        for number in stride(from: 0, to: 4000, by: 6) { store.merge(Self.record(number, 2)) }
+        let now = WallTime(milliseconds: 1)
+        let whileWriting = store.store.compact(budget: 1 << 20, now: now)
+        for _ in 0..<300 { store.store.tickIndexing() }
+        let afterPause = store.store.compact(budget: 1 << 20, now: now)
+        #expect(whileWriting == 0 && afterPause > 0)
+    }
+
     @Test("segments that are half dead are not indexed")
     func dying() throws {
         let store = TestStore(segmentSize: 1 << 14)

@@ -3,15 +3,14 @@ package struct SearchStats: Hashable, Sendable {
     package var segments: UInt64 = 0
     /// Bytes of segments that are covered by a trigram index.
     package var indexedBytes: UInt64 = 0
-    /// Number of blocks (ranges of stored data that can be skipped) in the trigram indexes.
+    /// Number of blocks, which are documents and slices of large ones, in the trigram indexes.
     package var blocks: UInt64 = 0
-    /// Number of data blocks that the trigram indexes could not rule out.
+    /// Number of those blocks that were searched.
     package var candidateBlocks: UInt64 = 0
-    /// Bytes that were scanned, and bytes that an index ruled out.
+    /// Bytes that were scanned, and the other bytes of the segments.
     package var scannedBytes: UInt64 = 0
     package var skippedBytes: UInt64 = 0
-    /// Number of documents examined individually. A scan for a literal skips documents that do not
-    /// contain it.
+    /// Number of documents that were searched.
     package var documents: UInt64 = 0
     /// Search time, excluding time spent waiting; 0 if it was not measured.
     package var nanoseconds: UInt64 = 0

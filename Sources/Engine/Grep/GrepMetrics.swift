@@ -141,8 +141,7 @@ extension PrometheusRenderer {
             metrics.searchedBytes)
         report.counter(
             "search_skipped_bytes_total",
-            "Bytes of stored data that grep queries skipped on this node because an index ruled "
-                + "out a match.",
+            "Bytes of stored data that grep queries did not have to search on this node.",
             metrics.skippedBytes)
         report.counter(
             "indexes_built_total",

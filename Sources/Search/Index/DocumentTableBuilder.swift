@@ -1,12 +1,37 @@
-/// Builds an index's document table: the record offsets of a segment, sorted by key.
+package import GrepvineDistCore
+
+/// A live record to be indexed. All ranges are offsets in the segment.
+package struct IndexInput {
+    package var record: Range<Int>
+    package var key: Range<Int>
+    /// The text to index, or nil if the value is encoded and the builder must ask for its text.
+    package var value: Range<Int>?
+    package var partition: Partition
+
+    package init(record: Range<Int>, key: Range<Int>, value: Range<Int>?, partition: Partition) {
+        (self.record, self.key, self.value, self.partition) = (record, key, value, partition)
+    }
+}
+
+/// Collects the live records of a segment and sorts them by key.
 @safe struct DocumentTableBuilder {
-    private struct Entry {
-        /// The eight key bytes after the common prefix, big-endian, so that most comparisons need
+    /// A compact form of `IndexInput`.
+    struct Entry {
+        /// The twelve key bytes after the common prefix, big-endian, so that most comparisons need
         /// not read the key.
-        var sortPrefix: UInt64 = 0
-        var record: UInt32
-        var keyStart: UInt32
-        var keyLength: UInt32
+        fileprivate var high: UInt64 = 0
+        fileprivate var low: UInt32 = 0
+        let record: UInt32
+        fileprivate let keyStart: UInt32
+        /// Zero for an encoded value.
+        fileprivate let valueStart: UInt32
+        fileprivate let valueLength: UInt32
+        fileprivate let keyLength: UInt16
+        var attributes: DocumentAttributes
+
+        var value: Range<Int>? {
+            valueStart == 0 ? nil : Int(valueStart)..<Int(valueStart + valueLength)
+        }
     }
 
     private let segment: UnsafeRawBufferPointer
@@ -16,44 +41,49 @@
 
     init(_ segment: UnsafeRawBufferPointer) { unsafe self.segment = segment }
 
-    mutating func add(_ record: Int, key: Range<Int>) {
+    mutating func add(_ input: IndexInput) {
         let entry = Entry(
-            record: UInt32(record), keyStart: UInt32(key.lowerBound), keyLength: UInt32(key.count))
+            record: UInt32(input.record.lowerBound), keyStart: UInt32(input.key.lowerBound),
+            valueStart: UInt32(input.value?.lowerBound ?? 0),
+            valueLength: UInt32(input.value?.count ?? 0), keyLength: UInt16(input.key.count),
+            attributes: DocumentAttributes(input.partition, record: input.record))
         let first = entries.first ?? entry
-        commonPrefixLength = min(commonPrefixLength, Int(first.keyLength), key.count)
-        let (left, right) = unsafe (bytes(of: first), bytes(of: entry))
+        commonPrefixLength = min(commonPrefixLength, Int(first.keyLength), input.key.count)
+        let (left, right) = unsafe (key(of: first), key(of: entry))
         var same = 0
         while same < commonPrefixLength, unsafe left[same] == right[same] { same += 1 }
         commonPrefixLength = same
         entries.append(entry)
     }
 
-    /// Returns the record offsets in key order, as little-endian 32-bit integers.
-    func sorted() -> [UInt8] {
-        var entries = entries
-        for index in entries.indices { entries[index].sortPrefix = sortPrefix(of: entries[index]) }
-        entries.sort { left, right in
-            if left.sortPrefix != right.sortPrefix { return left.sortPrefix < right.sortPrefix }
-            return unsafe bytes(of: left).lexicographicallyPrecedes(bytes(of: right))
+    /// Removes the records and returns them in key order.
+    mutating func takeSorted() -> [Entry] {
+        var sorted: [Entry] = []
+        swap(&sorted, &entries)
+        for index in sorted.indices {
+            sorted[index].high = keyBytes(of: sorted[index], 0..<8)
+            sorted[index].low = UInt32(keyBytes(of: sorted[index], 8..<12))
         }
-        var table: [UInt8] = []
-        table.reserveCapacity(entries.count * 4)
-        for entry in entries { table.append(littleEndian: entry.record) }
-        return table
+        sorted.sort { left, right in
+            if left.high != right.high { return left.high < right.high }
+            if left.low != right.low { return left.low < right.low }
+            return unsafe key(of: left).lexicographicallyPrecedes(key(of: right))
+        }
+        return sorted
     }
 
-    private func bytes(of entry: Entry) -> UnsafeRawBufferPointer {
+    private func key(of entry: Entry) -> UnsafeRawBufferPointer {
         let start = Int(entry.keyStart)
         return unsafe UnsafeRawBufferPointer(
             rebasing: segment[start..<start + Int(entry.keyLength)])
     }
 
-    private func sortPrefix(of entry: Entry) -> UInt64 {
-        let key = unsafe bytes(of: entry)
-        var sortPrefix: UInt64 = 0
-        for index in commonPrefixLength..<commonPrefixLength + 8 {
-            sortPrefix = sortPrefix << 8 | (index < key.count ? UInt64(unsafe key[index]) : 0)
+    /// Returns bytes of a key, counted from the end of the common prefix, as a big-endian number.
+    private func keyBytes(of entry: Entry, _ range: Range<Int>) -> UInt64 {
+        let key = unsafe key(of: entry)
+        return range.reduce(0) { number, offset in
+            let index = commonPrefixLength + offset
+            return number << 8 | (index < key.count ? UInt64(unsafe key[index]) : 0)
         }
-        return sortPrefix
     }
 }

@@ -26,6 +26,16 @@
             littleEndian: bytes.loadUnaligned(fromByteOffset: index, as: UInt32.self))
     }
 
+    /// Returns the little-endian 64-bit integer at byte offset `index`.
+    @inline(__always)
+    func uint64(_ index: Int) -> UInt64 {
+        precondition(
+            index >= 0 && index <= count - 8,
+            "64-bit read at offset \(index) is outside a section of \(count) bytes")
+        return unsafe UInt64(
+            littleEndian: bytes.loadUnaligned(fromByteOffset: index, as: UInt64.self))
+    }
+
     /// Decodes the varint at `index` and advances `index` past it. Returns nil if it does not end
     /// before `end` or overflows 32 bits.
     @inline(__always)

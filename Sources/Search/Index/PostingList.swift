@@ -1,96 +1,80 @@
-/// The list of blocks that contain one trigram, encoded as varint deltas or as a bitmap with one
-/// bit per block, whichever is shorter. Most lists have few entries, for which deltas are the most
-/// compact encoding.
+/// The blocks that contain one trigram. A list may also name blocks that do not contain it, but
+/// never omits one that does.
 struct PostingList {
     enum Encoding: UInt8 {
+        /// The differences between consecutive block numbers as varints, starting from -1.
         case deltas = 0
+        /// One bit for each block, in 64-bit words.
         case bitmap = 1
+        /// A bitmap that is folded into fewer words, which makes it a Bloom filter with one hash
+        /// function. Each trigram is folded differently, so the false positives of two lists
+        /// are independent and their intersection is far more selective than either.
+        case folded = 2
+        /// No bytes: the trigram is so common that the list names every block.
+        case everyBlock = 3
     }
 
+    let trigram: Trigram
     let encoding: Encoding
     /// The list's byte range in the postings section.
     let range: Range<Int>
 
-    /// Estimates the number of blocks in the list: an upper bound for deltas, half of `blockCount`
-    /// for a bitmap.
-    func estimate(blockCount: Int) -> Int { encoding == .bitmap ? blockCount / 2 : range.count }
-
-    /// Appends the shorter encoding of `numbers`, which must ascend and be below `blockCount`, and
-    /// returns the encoding used.
-    static func encode(
-        _ numbers: UnsafeBufferPointer<UInt32>, blockCount: Int, into bytes: inout [UInt8]
-    ) -> Encoding {
-        let limit = (blockCount + 7) / 8
-        return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: limit + 5) { buffer in
-            guard unsafe writeDeltas(numbers, to: buffer, limit, &bytes) else {
-                unsafe buffer.initialize(repeating: 0)
-                for index in 0..<numbers.count {
-                    let number = unsafe numbers[index]
-                    unsafe buffer[Int(number >> 3)] |= 1 << UInt8(number & 7)
-                }
-                unsafe bytes.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[..<limit]))
-                return .bitmap
-            }
-            return .deltas
-        }
+    /// Returns where a folded list of `wordCount` words stores word `word` of the bitmap: the
+    /// number of its own word, and the bits by which the bitmap's word is rotated to the left.
+    @inline(__always)
+    static func fold(_ word: Int, of trigram: Trigram, into wordCount: Int)
+        -> (word: Int, rotation: UInt64)
+    {
+        var hash = UInt64(trigram.bits) << 32 | UInt64(truncatingIfNeeded: word)
+        hash &*= 0x9e37_79b9_7f4a_7c15
+        hash = (hash ^ hash >> 32) &* 0xd6e8_feb8_6659_fd93
+        let target = ((hash >> 32) &* UInt64(truncatingIfNeeded: wordCount)) >> 32
+        return (Int(truncatingIfNeeded: target), hash >> 26 & 63)
     }
 
-    /// Appends `numbers` as varint deltas, at least one byte each. Returns false, and appends
-    /// nothing, if they need more than `limit` bytes.
-    private static func writeDeltas(
-        _ numbers: UnsafeBufferPointer<UInt32>, to buffer: UnsafeMutableBufferPointer<UInt8>,
-        _ limit: Int, _ bytes: inout [UInt8]
-    ) -> Bool {
-        guard numbers.count <= limit else { return false }
-        var used = 0
-        var previous: UInt32 = 0
-        for index in 0..<numbers.count {
-            let number = unsafe numbers[index]
-            var rest = number &- previous
-            previous = number
-            while rest >= 0x80 {
-                unsafe buffer[used] = UInt8(truncatingIfNeeded: rest) | 0x80
-                used += 1
-                rest >>= 7
+    /// Removes the blocks that the list does not name from `set`. Returns false if the list is
+    /// corrupt, in which case the contents of `set` are unspecified.
+    func intersect(_ set: inout BlockSet, _ postings: IndexSection) -> Bool {
+        guard range.lowerBound >= 0, range.upperBound <= postings.count else { return false }
+        let blockCount = set.blockCount
+        var words = set.words.mutableSpan
+        switch encoding {
+        case .everyBlock: return true
+        case .deltas: return intersectDeltas(&words, blockCount, postings)
+        case .bitmap:
+            guard range.count == words.count * 8 else { return false }
+            for index in words.indices {
+                words[index] &= postings.uint64(range.lowerBound &+ index &* 8)
             }
-            unsafe buffer[used] = UInt8(truncatingIfNeeded: rest)
-            used += 1
-            guard used <= limit else { return false }
+        case .folded:
+            guard range.count >= 8, range.count % 8 == 0 else { return false }
+            for index in words.indices where words[index] != 0 {
+                let (word, rotation) = Self.fold(index, of: trigram, into: range.count / 8)
+                let bits = postings.uint64(range.lowerBound &+ word &* 8)
+                words[index] &= bits &>> rotation | bits &<< (64 &- rotation)
+            }
         }
-        unsafe bytes.append(contentsOf: UnsafeBufferPointer(rebasing: buffer[..<used]))
         return true
     }
 
-    /// Adds the list's blocks to `set`. Returns false if the list is corrupt; blocks decoded before
-    /// the error remain in the set.
-    func read(_ postings: IndexSection, into set: inout BlockSet) -> Bool {
-        guard range.lowerBound >= 0, range.upperBound <= postings.count else { return false }
-        switch encoding {
-        case .bitmap: return readBitmap(postings, into: &set)
-        case .deltas: return readDeltas(postings, into: &set)
-        }
-    }
-
-    private func readBitmap(_ postings: IndexSection, into set: inout BlockSet) -> Bool {
-        guard range.count == (set.blockCount + 7) / 8 else { return false }
-        for index in 0..<range.count {
-            set.insert(bits: postings[range.lowerBound + index], at: index)
-        }
-        let spare = range.count * 8 - set.blockCount
-        return spare == 0 || postings[range.upperBound - 1] >> UInt8(8 - spare) == 0
-    }
-
-    private func readDeltas(_ postings: IndexSection, into set: inout BlockSet) -> Bool {
-        var index = range.lowerBound
-        var number = 0
-        var isFirst = true
-        while index < range.upperBound {
-            guard let delta = postings.varint(at: &index, before: range.upperBound),
-                isFirst || delta > 0
+    private func intersectDeltas(
+        _ words: inout MutableSpan<UInt64>, _ blockCount: Int, _ postings: IndexSection
+    ) -> Bool {
+        var (position, block, word, mask) = (range.lowerBound, -1, 0, 0 as UInt64)
+        while position < range.upperBound {
+            guard let delta = postings.varint(at: &position, before: range.upperBound), delta > 0,
+                block + Int(delta) < blockCount
             else { return false }
-            number += Int(delta)
-            guard set.insert(number) else { return false }
-            isFirst = false
+            block += Int(delta)
+            while word < block >> 6 {
+                words[word] &= mask
+                (word, mask) = (word + 1, 0)
+            }
+            mask |= 1 << UInt64(block & 63)
+        }
+        while word < words.count {
+            words[word] &= mask
+            (word, mask) = (word + 1, 0)
         }
         return true
     }

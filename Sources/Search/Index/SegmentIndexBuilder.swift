@@ -1,195 +1,204 @@
-/// Builds the trigram index of a segment: splits the segment into blocks, collects each block's
-/// trigrams, and sorts the documents by key.
+/// Builds the trigram index of a segment (design decision 0086).
 ///
-/// A block is about `blockSize` bytes of adjacent records, or a slice of one large value that ends
-/// at a line boundary. Lines are never split, so a matching line always lies within one block.
+/// The index maps trigrams to blocks. Each document is a block, numbered by its position in key
+/// order. A large value is instead divided into slices of about `sliceSize` bytes, whose blocks
+/// follow those of all documents. Lines are never split, so a matching line lies within one block.
 @safe package struct SegmentIndexBuilder: ~Copyable {
-    /// A block may have this many distinct trigrams, or seven eighths of its text bytes if that is
-    /// more. Beyond that limit the data has high entropy, as compressed values do, and postings
-    /// would be larger than the text and exclude nothing. Such a block has only its ASCII trigrams
-    /// indexed, which are rare in binary data, and is a candidate for every other trigram. If the
-    /// ASCII trigrams also exceed the limit, the block is not indexed and is always a candidate.
+    /// How much of a block's text is indexed.
+    private enum Coverage {
+        case full
+        /// Only trigrams of printable ASCII, which are rare in binary data. The block is a
+        /// candidate for every other trigram.
+        case printable
+        /// Nothing. The block is a candidate for every search.
+        case none
+    }
+
+    /// A block may have this many distinct trigrams, or seven eighths of its bytes if that is more.
+    /// Beyond that limit the data has high entropy, and postings would exclude nothing.
     private static let minTrigramLimit = 2048
+    /// A block is binary if more than one of this many bytes is not valid UTF-8.
+    private static let bytesPerInvalidByte = 32
+    /// The number of bytes indexed between calls to `shouldStop`.
+    private static let checkInterval = 256 << 10
 
     private let segment: UnsafeRawBufferPointer
-    private let blockSize: Int
+    private let sliceSize: Int
     private let buffers: IndexBuildBuffers
-    private var parts = SegmentIndexParts()
-    private var documents: DocumentTableBuilder
-    private var unindexedBlocks: [UInt32] = []
-    private var asciiOnlyBlocks: [UInt32] = []
-    /// The segment offset at which the open block starts. `textBytes` counts the value bytes in
-    /// that block.
-    private var blockStart: Int?
-    private var textBytes = 0
+    private var table: DocumentTableBuilder
+    private var writer = PostingWriter()
+    private var coverage: [Coverage] = []
 
     /// - Parameters:
     ///   - segment: The used bytes of the segment. They must stay valid until `finish`.
     ///   - buffers: Scratch memory, used exclusively by this builder until `finish`.
     package init(
-        _ segment: UnsafeRawBufferPointer, blockSize: Int,
+        _ segment: UnsafeRawBufferPointer, sliceSize: Int,
         in buffers: IndexBuildBuffers = IndexBuildBuffers()
     ) {
-        self.buffers = buffers
-        buffers.clear()
         precondition(
-            blockSize >= 256 && segment.count < 1 << 31,
-            "invalid block size \(blockSize), or the segment is too large")
+            sliceSize >= 256 && segment.count < 1 << 31,
+            "invalid slice size \(sliceSize), or the segment is too large")
+        self.buffers = buffers
         unsafe self.segment = segment
-        self.blockSize = blockSize
-        documents = unsafe DocumentTableBuilder(segment)
+        self.sliceSize = sliceSize
+        table = unsafe DocumentTableBuilder(segment)
     }
 
-    /// Adds the next live record, given the segment offsets of the record, its key and its value.
-    package mutating func add(record: Int, key: Range<Int>, value: Range<Int>) {
-        documents.add(record, key: key)
-        skip(record: record)
-        if value.count <= blockSize + blockSize / 2 {
-            addText(value)
-        } else {
-            addSlices(of: value, record)
+    package mutating func add(_ input: IndexInput) { table.add(input) }
+
+    /// Returns the index, or nil if `shouldStop` cancelled the build.
+    ///
+    /// - Parameters:
+    ///   - maxBytes: The size that the index should not exceed. Posting lists lose precision to
+    ///     fit, but keep at least one bit per posting.
+    ///   - decode: Returns the text of the encoded value of the record at an offset.
+    package consuming func finish(
+        maxBytes: Int, decode: (Int) -> [UInt8], shouldStop: () -> Bool = { false }
+    ) -> SegmentIndexParts? {
+        var parts = SegmentIndexParts()
+        let blocks = makeBlocks(&parts)
+        let isCounted = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
+            unsafe count($1, in: $0)
         }
-    }
-
-    /// Adds the next live record, whose value is encoded and is searched as `text`. Such a record
-    /// is never split into several blocks.
-    package mutating func add(record: Int, key: Range<Int>, text: [UInt8]) {
-        documents.add(record, key: key)
-        if text.count > blockSize, textBytes > 0 { openBlock(at: record, record) }
-        skip(record: record)
-        unsafe text.withUnsafeBytes { unsafe buffers.collector.add($0) }
-        textBytes += text.count
-    }
-
-    /// Adds the next record without indexing it, because it is dead or has no value.
-    package mutating func skip(record: Int) {
-        if let blockStart, record - blockStart < blockSize { return }
-        openBlock(at: record, record)
-    }
-
-    package consuming func finish() -> SegmentIndexParts {
-        closeBlock()
-        parts.documents = documents.sorted()
-        var writer = TrigramDictionaryWriter(blockCount: buffers.sorter.blockCount)
-        // Two reserved trigrams list the blocks that are unindexed or indexed for ASCII only.
-        // Insert them into the sorted sequence of real trigrams.
-        var markers = [
-            (Trigram.unindexedMarker, unindexedBlocks), (Trigram.asciiOnlyMarker, asciiOnlyBlocks),
-        ]
-        .filter { !$0.1.isEmpty }[...]
-        unsafe buffers.sorter.forEachTrigram { trigram, blocks in
-            while let first = markers.first, first.0.bits < trigram.bits {
-                writer.append(first.0, first.1)
-                markers.removeFirst()
-            }
-            unsafe writer.append(trigram, blocks)
+        guard isCounted else { return nil }
+        parts.dictionary = writer.layOut(
+            blockCount: blocks.count,
+            maxBytes: maxBytes - parts.documents.count - parts.slices.count)
+        let isWritten = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
+            unsafe write($1, in: $0)
         }
-        for (trigram, blocks) in markers { writer.append(trigram, blocks) }
-        (parts.dictionary, parts.postings) = writer.finish()
+        guard isWritten else { return nil }
+        parts.postings = writer.bytes
         for field in [
-            blockSize, unsafe segment.count, buffers.sorter.blockCount, parts.documents.count / 4,
-            writer.pageCount,
-            writer.trigramCount, Int(CaseFoldTable.shared.digest), 0,
+            unsafe segment.count, parts.documents.count / TrigramIndexView.documentBytes,
+            parts.slices.count / TrigramIndexView.sliceBytes, writer.trigramCount,
+            Int(CaseFoldTable.shared.digest),
         ] { parts.header.append(littleEndian: UInt32(field)) }
         return parts
     }
 
-    private mutating func addText(_ range: Range<Int>) {
-        guard !range.isEmpty else { return }
-        unsafe buffers.collector.add(UnsafeRawBufferPointer(rebasing: segment[range]))
-        textBytes += range.count
+    /// The text of a block: a range of the segment, or the decoded value of a record.
+    private enum Block {
+        case bytes(Range<UInt32>)
+        case encoded(record: UInt32)
+
+        init(_ range: Range<Int>) {
+            self = .bytes(UInt32(range.lowerBound)..<UInt32(range.upperBound))
+        }
     }
 
-    private mutating func addSlices(of value: Range<Int>, _ record: Int) {
+    /// Writes the tables of documents and slices, and returns all blocks in order.
+    private mutating func makeBlocks(_ parts: inout SegmentIndexParts) -> [Block] {
+        var (documents, slices): ([Block], [Block]) = ([], [])
+        for (number, entry) in table.takeSorted().enumerated() {
+            var attributes = entry.attributes
+            if let value = entry.value, value.count > sliceSize + sliceSize / 2 {
+                attributes.markSliced()
+                documents.append(Block(0..<0))
+                for slice in self.slices(of: value) {
+                    slices.append(Block(slice))
+                    for field in [number, slice.lowerBound, slice.upperBound] {
+                        parts.slices.append(littleEndian: UInt32(field))
+                    }
+                }
+            } else {
+                documents.append(entry.value.map(Block.init) ?? .encoded(record: entry.record))
+            }
+            parts.documents.append(littleEndian: entry.record)
+            parts.documents.append(UInt8(attributes.bits & 0xff))
+            parts.documents.append(UInt8(attributes.bits >> 8))
+        }
+        return documents + slices
+    }
+
+    private func slices(of value: Range<Int>) -> [Range<Int>] {
+        var slices: [Range<Int>] = []
         var start = value.lowerBound
         while start < value.upperBound {
-            // A large value is split over several index blocks. If the first one is opened here, it
-            // starts at the record, so that it includes the header and key.
-            if start > value.lowerBound || textBytes > 0 {
-                openBlock(at: start > value.lowerBound ? start : record, record)
-            }
-            let wanted = start + blockSize
             var end = value.upperBound
-            if end - wanted > blockSize / 2 {
-                end = unsafe min(segment.lineFeed(from: wanted, to: end) + 1, end)
+            if end - start > sliceSize + sliceSize / 2 {
+                end = unsafe min(segment.lineFeed(from: start + sliceSize, to: end) + 1, end)
             }
-            addText(start..<end)
+            slices.append(start..<end)
             start = end
         }
-        blockStart = nil
-        closeBlock()
+        return slices
     }
 
-    private mutating func openBlock(at offset: Int, _ record: Int) {
-        closeBlock()
-        parts.blocks.append(littleEndian: UInt32(offset))
-        parts.blocks.append(littleEndian: UInt32(record))
-        blockStart = offset
-    }
-
-    private mutating func closeBlock() {
-        guard buffers.sorter.blockCount < parts.blocks.count / 8 else { return }
-        let number = UInt32(buffers.sorter.blockCount)
-        let limit = max(Self.minTrigramLimit, textBytes / 8 * 7)
-        if buffers.collector.isSaturated || buffers.collector.asciiCount > limit {
-            unindexedBlocks.append(number)
-            buffers.sorter.addUnindexedBlock()
-        } else {
-            let isHighEntropy = buffers.collector.count > limit
-            if isHighEntropy { asciiOnlyBlocks.append(number) }
-            buffers.sorter.addBlock(buffers.collector, isASCIIOnly: isHighEntropy)
+    /// Calls `body` with the number and text of each block. Returns false if it was stopped.
+    private static func forEachText(
+        of blocks: [Block], _ segment: UnsafeRawBufferPointer, _ decode: (Int) -> [UInt8],
+        _ shouldStop: () -> Bool, _ body: (Int, UnsafeRawBufferPointer) -> Void
+    ) -> Bool {
+        var unchecked = 0
+        for (number, block) in blocks.enumerated() {
+            switch block {
+            case .bytes(let range):
+                let text = unsafe segment[Int(range.lowerBound)..<Int(range.upperBound)]
+                unsafe body(number, UnsafeRawBufferPointer(rebasing: text))
+                unchecked += range.count
+            case .encoded(let record):
+                let text = decode(Int(record))
+                unsafe text.withUnsafeBytes { unsafe body(number, $0) }
+                unchecked += text.count
+            }
+            guard unchecked >= checkInterval else { continue }
+            if shouldStop() { return false }
+            unchecked = 0
         }
-        buffers.collector.removeAll()
-        textBytes = 0
-        blockStart = nil
+        return true
+    }
+
+    /// Decides how much of a block to index, and counts those trigrams.
+    private mutating func count(_ text: UnsafeRawBufferPointer, in block: Int) {
+        unsafe buffers.collector.collect(text)
+        let limit = max(Self.minTrigramLimit, text.count / 8 * 7)
+        let distinct = buffers.collector.count
+        if buffers.collector.isSaturated || buffers.collector.asciiCount > limit
+            || !writer.reserve(distinct)
+        {
+            coverage.append(.none)
+        } else {
+            let isBinary = buffers.collector.invalidBytes * Self.bytesPerInvalidByte > text.count
+            coverage.append(isBinary || distinct > limit ? .printable : .full)
+        }
+        unsafe writer.count(trigrams(of: text, coverage[block]), in: block)
+    }
+
+    private mutating func write(_ text: UnsafeRawBufferPointer, in block: Int) {
+        if coverage[block] != .none { unsafe buffers.collector.collect(text) }
+        unsafe writer.write(trigrams(of: text, coverage[block]), in: block)
+    }
+
+    /// Returns the trigrams and markers to record for the block that was collected last.
+    private func trigrams(of text: UnsafeRawBufferPointer, _ coverage: Coverage)
+        -> UnsafeBufferPointer<UInt32>
+    {
+        let list = unsafe buffers.trigrams
+        var count = 0
+        func append(_ marker: Trigram) {
+            unsafe list[count] = marker.bits
+            count += 1
+        }
+        if coverage == .none {
+            append(.unindexedMarker)
+        } else {
+            count = unsafe buffers.collector.write(to: list, isPrintableOnly: coverage != .full)
+            if coverage == .printable { append(.binaryMarker) }
+            unsafe JSONEscapes(in: text).forEachMarker(append)
+        }
+        return unsafe UnsafeBufferPointer(start: list, count: count)
     }
 }
 
-/// Scratch memory for building an index, about 12 MB, reused from one build to the next.
-package final class IndexBuildBuffers {
+/// Scratch memory for building an index, about 3 MB, reused from one build to the next.
+@safe package final class IndexBuildBuffers {
     fileprivate var collector = TrigramCollector()
-    fileprivate var sorter = PostingSorter()
+    fileprivate let trigrams = UnsafeMutablePointer<UInt32>.allocate(
+        capacity: TrigramCollector.maxTrigrams + Trigram.markerCount)
 
     package init() {}
 
-    fileprivate func clear() {
-        collector.removeAll()
-        sorter.removeAll()
-    }
-}
-
-/// Writes the dictionary and postings sections of an index. Trigrams must be appended in ascending
-/// order.
-private struct TrigramDictionaryWriter {
-    private var pageTable: [UInt8] = []
-    private var entries: [UInt8] = []
-    private var postings: [UInt8] = []
-    private var previous = Trigram(bits: 0)
-    private let blockCount: Int
-    private(set) var trigramCount = 0
-    private(set) var pageCount = 0
-
-    init(blockCount: Int) { self.blockCount = blockCount }
-
-    mutating func append(_ trigram: Trigram, _ numbers: [UInt32]) {
-        unsafe numbers.withUnsafeBufferPointer { unsafe append(trigram, $0) }
-    }
-
-    mutating func append(_ trigram: Trigram, _ numbers: UnsafeBufferPointer<UInt32>) {
-        if trigramCount % TrigramIndexView.trigramsPerPage == 0 {
-            pageTable.append(littleEndian: trigram.bits)
-            pageTable.append(littleEndian: UInt32(entries.count))
-            pageTable.append(littleEndian: UInt32(postings.count))
-            pageCount += 1
-            previous = trigram
-        }
-        let start = postings.count
-        let encoding = unsafe PostingList.encode(numbers, blockCount: blockCount, into: &postings)
-        entries.appendVarint(trigram.bits - previous.bits)
-        entries.appendVarint(UInt32(postings.count - start) << 1 | UInt32(encoding.rawValue))
-        previous = trigram
-        trigramCount += 1
-    }
-
-    func finish() -> (dictionary: [UInt8], postings: [UInt8]) { (pageTable + entries, postings) }
+    deinit { unsafe trigrams.deallocate() }
 }

@@ -4,14 +4,28 @@ struct Trigram: Hashable, Sendable {
     /// The three bytes in the low 24 bits, the first byte most significant.
     let bits: UInt32
 
-    /// A reserved trigram that no text produces. Its posting list holds the unindexed blocks, which
-    /// are candidates for every query.
+    /// The marker of the unindexed blocks, which are candidates for every query. A marker is a
+    /// reserved trigram that no text produces.
     static let unindexedMarker = Trigram(bits: 0x0a0a0a)
-    /// A reserved trigram whose posting list holds the blocks in which only ASCII trigrams are
-    /// indexed.
-    static let asciiOnlyMarker = Trigram(bits: 0x0a0a8a)
+    /// The marker of the blocks in which only printable trigrams are indexed.
+    static let binaryMarker = Trigram(bits: 0x0a0a0b)
+    /// The markers of the blocks that have each kind of `JSONEscapes`.
+    static let escapedSlashMarker = Trigram(bits: 0x0a0a0c)
+    static let escapedASCIIMarker = Trigram(bits: 0x0a0a0d)
+    static let escapedUnicodeMarker = Trigram(bits: 0x0a0a0e)
+    static let markerCount = 5
 
-    var isASCII: Bool { bits & 0x80_8080 == 0 }
+    var isMarker: Bool { bits >> 8 & 0xff == 10 }
+
+    /// Whether every byte is printable ASCII, a tab or a line ending.
+    var isPrintable: Bool {
+        Self.isPrintable(bits >> 16) && Self.isPrintable(bits >> 8 & 0xff)
+            && Self.isPrintable(bits & 0xff)
+    }
+
+    private static func isPrintable(_ byte: UInt32) -> Bool {
+        (32..<127).contains(byte) || byte == 9 || byte == 10 || byte == 13
+    }
 
     /// Returns the distinct trigrams of `text`, ordered by estimated frequency, rarest first.
     static func all(of text: [UInt8]) -> [Trigram] {

@@ -29,28 +29,33 @@
     /// skipped.
     var isSaturated: Bool { count > Self.maxTrigrams }
 
-    /// Writes the block's trigrams to `target`, ASCII trigrams first. `target` must have enough
-    /// capacity.
-    func write(to target: UnsafeMutablePointer<UInt32>, isASCIIOnly: Bool) {
+    /// The number of bytes in the block that are not valid UTF-8.
+    private(set) var invalidBytes = 0
+
+    /// Writes the block's trigrams to `target`, which must have room for them, and returns their
+    /// number.
+    func write(to target: UnsafeMutablePointer<UInt32>, isPrintableOnly: Bool) -> Int {
         for index in 0..<ascii.count {
             let code = unsafe ascii.list[index]
             unsafe target[index] = code << 2 & 0x7f_0000 | code << 1 & 0x7f00 | code & 0x7f
         }
-        guard !isASCIIOnly else { return }
-        for index in 0..<nonASCII.count {
-            unsafe target[ascii.count + index] = unsafe nonASCII.list[index]
+        guard isPrintableOnly else {
+            unsafe (target + ascii.count).update(from: nonASCII.list, count: nonASCII.count)
+            return count
         }
+        var kept = 0
+        for index in 0..<ascii.count where unsafe Trigram(bits: target[index]).isPrintable {
+            unsafe target[kept] = target[index]
+            kept += 1
+        }
+        return kept
     }
 
-    mutating func removeAll() {
+    /// Replaces the trigrams with those of `text`, whose start and end are line boundaries.
+    mutating func collect(_ text: UnsafeRawBufferPointer) {
         ascii.removeAll()
         nonASCII.removeAll()
-    }
-
-    /// Adds the trigrams of `text`, whose start and end are treated as line boundaries.
-    mutating func add(_ text: UnsafeRawBufferPointer) {
-        guard !isSaturated else { return }
-        last = 0x0a0a
+        (last, invalidBytes) = (0x0a0a, 0)
         var index = 0
         while index < text.count, !isSaturated {
             let end = min(text.count, index + Self.checkInterval)
@@ -114,6 +119,7 @@
         guard let (scalar, length) = unsafe UTF8Decoding.scalar(in: text, at: index) else {
             step(unsafe text[index])
             index += 1
+            invalidBytes += 1
             return
         }
         index += length

@@ -1,116 +1,144 @@
-/// A read-only view of one segment's trigram index, in memory or in a file. It maps each trigram to
-/// the blocks (ranges of about 8 KB) that may contain it.
+package import GrepvineDistCore
+
+/// A read-only view of one segment's trigram index, in memory or in a file. It lists the documents
+/// in key order, and maps each trigram to the blocks that may contain it. A block is a document or
+/// a slice of a large one.
 ///
 /// The index is read in place and every number is checked before use, so corrupt bytes at worst
 /// yield wrong candidates. Checksums are the responsibility of the storage layer.
 package struct TrigramIndexView: Sendable {
     static let trigramsPerPage = 64
-    private static let headerBytes = 32
+    static let documentBytes = 6
+    static let sliceBytes = 12
+    private static let headerBytes = 20
     private static let pageEntryBytes = 12
 
-    /// The target block size in bytes that the index was built with.
-    package let blockSize: Int
     /// The number of segment bytes covered: the segment's length when the index was built.
     package let segmentBytes: Int
-    package let blockCount: Int
     package let documentCount: Int
+    /// The number of documents and slices.
+    package let blockCount: Int
     package let trigramCount: Int
     private let pageCount: Int
-    private let blockTable: IndexSection
     private let documentTable: IndexSection
+    private let sliceTable: IndexSection
     private let dictionary: IndexSection
-    private let postings: IndexSection
+    let postings: IndexSection
 
     /// Returns nil if the sections are inconsistent or were built with a different case-folding
     /// table.
     package init?(
-        header: IndexSection, blockCount blockTable: IndexSection,
-        documentCount documentTable: IndexSection,
+        header: IndexSection, documents: IndexSection, slices: IndexSection,
         dictionary: IndexSection, postings: IndexSection
     ) {
         guard header.count == Self.headerBytes else { return nil }
-        blockSize = Int(header.uint32(0))
-        segmentBytes = Int(header.uint32(4))
-        blockCount = Int(header.uint32(8))
-        documentCount = Int(header.uint32(12))
-        pageCount = Int(header.uint32(16))
-        trigramCount = Int(header.uint32(20))
-        guard header.uint32(24) == CaseFoldTable.shared.digest, blockTable.count == blockCount * 8,
-            documentTable.count == documentCount * 4,
-            dictionary.count >= pageCount * Self.pageEntryBytes,
-            pageCount == (trigramCount + Self.trigramsPerPage - 1) / Self.trigramsPerPage
+        segmentBytes = Int(header.uint32(0))
+        documentCount = Int(header.uint32(4))
+        blockCount = documentCount + Int(header.uint32(8))
+        trigramCount = Int(header.uint32(12))
+        pageCount = (trigramCount + Self.trigramsPerPage - 1) / Self.trigramsPerPage
+        guard header.uint32(16) == CaseFoldTable.shared.digest,
+            documents.count == documentCount * Self.documentBytes,
+            slices.count == (blockCount - documentCount) * Self.sliceBytes,
+            dictionary.count >= pageCount * Self.pageEntryBytes
         else { return nil }
-        self.blockTable = blockTable
-        self.documentTable = documentTable
+        (documentTable, sliceTable) = (documents, slices)
         self.dictionary = dictionary
         self.postings = postings
-    }
-
-    /// Returns the byte range of a block in the segment, and the offset of the record that contains
-    /// its first byte. Returns nil if `index` is out of range or the entry is corrupt.
-    package func block(_ index: Int) -> (range: Range<Int>, record: Int)? {
-        guard index >= 0, index < blockCount else { return nil }
-        let start = Int(blockTable.uint32(index * 8))
-        let end = index + 1 < blockCount ? Int(blockTable.uint32(index * 8 + 8)) : segmentBytes
-        let record = Int(blockTable.uint32(index * 8 + 4))
-        guard record <= start, start <= end, end <= segmentBytes else { return nil }
-        return (start..<end, record)
     }
 
     /// Returns the offset of the record at position `index` in key order, or nil if `index` is out
     /// of range or the entry is corrupt.
     package func document(_ index: Int) -> Int? {
         guard index >= 0, index < documentCount else { return nil }
-        let offset = Int(documentTable.uint32(index * 4))
+        let offset = Int(documentTable.uint32(index * Self.documentBytes))
         return offset < segmentBytes ? offset : nil
     }
 
-    /// Adds the blocks that may contain `trigram` to `set`, except for entirely unindexed blocks.
-    /// Returns false if the index is corrupt.
-    func read(_ trigram: Trigram, into set: inout BlockSet) -> Bool {
-        trigram.isASCII || trigram == .asciiOnlyMarker || readList(.asciiOnlyMarker, into: &set)
-            ? readList(trigram, into: &set) : false
-    }
-
-    private func readList(_ trigram: Trigram, into set: inout BlockSet) -> Bool {
-        switch postings(of: trigram) {
-        case .none: true
-        case .list(let list): list.read(postings, into: &set)
-        case .corrupt: false
+    /// Appends the documents in `range` that are in `candidates` and in one of `partitions`, until
+    /// `found` has `limit` elements. Removes the documents that it has examined from `range`.
+    package func takeDocuments(
+        from range: inout Range<Int>, among candidates: BlockSet, in partitions: PartitionSet,
+        limit: Int, into found: inout [IndexedDocument]
+    ) {
+        var next = range.lowerBound
+        let end = min(range.upperBound, documentCount)
+        while found.count < limit {
+            guard next < end, let number = candidates.first(in: next..<end) else {
+                next = range.upperBound
+                break
+            }
+            next = number + 1
+            let row = number * Self.documentBytes
+            let attributes = DocumentAttributes(bits: UInt16(documentTable.uint32(row + 2) >> 16))
+            let offset = documentTable.uint32(row)
+            guard partitions.contains(attributes.partition), offset < segmentBytes else { continue }
+            found.append(
+                IndexedDocument(number: UInt32(number), offset: offset, attributes: attributes))
         }
+        range = next..<range.upperBound
     }
 
-    private enum Lookup {
-        case none
-        case list(PostingList)
-        case corrupt
+    /// Returns the blocks that hold the slices of a document.
+    package func sliceBlocks(of document: Int) -> Range<Int> {
+        let start = firstSlice(from: document)
+        return start..<max(start, firstSlice(from: document + 1))
     }
 
-    private func postings(of trigram: Trigram) -> Lookup {
-        guard let page = page(of: trigram) else { return .none }
+    /// Returns the document and the segment offsets of a slice, or nil if the block is not a slice
+    /// or the entry is corrupt.
+    package func slice(_ block: Int) -> (document: Int, range: Range<Int>)? {
+        guard block >= documentCount, block < blockCount else { return nil }
+        let row = (block - documentCount) * Self.sliceBytes
+        let document = Int(sliceTable.uint32(row))
+        let (start, end) = (Int(sliceTable.uint32(row + 4)), Int(sliceTable.uint32(row + 8)))
+        guard document < documentCount, start <= end, end <= segmentBytes else { return nil }
+        return (document, start..<end)
+    }
+
+    /// Returns the first block that is a slice of `document` or of a later document.
+    private func firstSlice(from document: Int) -> Int {
+        var (low, high) = (0, blockCount - documentCount)
+        while low < high {
+            let middle = (low + high) / 2
+            if sliceTable.uint32(middle * Self.sliceBytes) < document {
+                low = middle + 1
+            } else {
+                high = middle
+            }
+        }
+        return documentCount + low
+    }
+
+    /// Returns the posting list of a trigram, which is empty if no indexed text contains it.
+    /// Returns nil if the dictionary is corrupt.
+    func list(of trigram: Trigram) -> PostingList? {
+        let empty = PostingList(trigram: trigram, encoding: .deltas, range: 0..<0)
+        guard let page = page(of: trigram) else { return empty }
         let entries = pageCount * Self.pageEntryBytes
         let row = page * Self.pageEntryBytes
         var index = entries + Int(dictionary.uint32(row + 4))
         let end =
             page + 1 < pageCount
             ? entries + Int(dictionary.uint32(row + Self.pageEntryBytes + 4)) : dictionary.count
-        guard end <= dictionary.count else { return .corrupt }
+        guard end <= dictionary.count else { return nil }
         var current = dictionary.uint32(row)
         var offset = Int(dictionary.uint32(row + 8))
         while index < end {
             guard let delta = dictionary.varint(at: &index, before: end),
-                let length = dictionary.varint(at: &index, before: end),
-                let encoding = PostingList.Encoding(rawValue: UInt8(length & 1))
-            else { return .corrupt }
+                let length = dictionary.varint(at: &index, before: end)
+            else { return nil }
             current &+= delta
-            let next = offset + Int(length >> 1)
+            let next = offset + Int(length >> 2)
             if current == trigram.bits {
-                return .list(PostingList(encoding: encoding, range: offset..<next))
+                return PostingList.Encoding(rawValue: UInt8(length & 3)).map {
+                    PostingList(trigram: trigram, encoding: $0, range: offset..<next)
+                }
             }
-            if current > trigram.bits { return .none }
+            if current > trigram.bits { return empty }
             offset = next
         }
-        return .none
+        return empty
     }
 
     /// Returns the last dictionary page whose first trigram is not above `trigram`.

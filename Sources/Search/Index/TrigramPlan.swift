@@ -3,85 +3,111 @@ package import GrepvineDistCore
 /// The trigram index query for a grep: an AND of clauses, each an OR of case-folded strings. The
 /// plan only excludes blocks; the matcher decides what actually matches.
 package struct TrigramPlan: Sendable {
-    /// One of the alternative strings that a match may contain, with its trigrams ordered by
-    /// estimated frequency, rarest first.
-    private struct Alternative {
+    /// A string that a JSON filter requires somewhere in the document.
+    private struct JSONString {
         let text: [UInt8]
         let trigrams: [Trigram]
+        let escapes: JSONEscapes
     }
 
-    private let clauses: [[Alternative]]
+    /// The strings of which a matching line contains one from each clause.
+    private let lineClauses: [[[UInt8]]]
+    /// The trigrams that every matching line contains.
+    private var required: [Trigram] = []
+    /// For each clause with a choice, the trigrams of each string that are not in `required`.
+    private var choices: [[[Trigram]]] = []
+    private let jsonClauses: [[JSONString]]
 
-    /// With at most this many candidate blocks, scanning them is cheaper than reading more posting
-    /// lists.
-    private static let fewCandidates = 2
     /// The maximum number of trigrams looked up for one string.
-    private static let maxTrigrams = 32
+    private static let maxTrigrams = 64
     private static let maxClauses = 6
-    /// If more than this fraction of a segment's blocks are candidates, the entire segment is
-    /// scanned.
-    private static let maxCandidateFraction = 0.6
 
     package init(_ query: GrepQuery) throws(PatternError) {
-        guard query.requiresMatchingLine else {
-            clauses = []
-            return
-        }
-        let texts = RequiredStrings(try PatternParser.syntax(of: query)).usableClauses
-        let all = texts.map { clause in
-            clause.map {
-                Alternative(text: $0, trigrams: Array(Trigram.all(of: $0).prefix(Self.maxTrigrams)))
-            }
-        }
-        clauses = Array(all.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
+        let clauses =
+            query.requiresMatchingLine
+            ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []
+        lineClauses = Array(
+            clauses.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
+        let strings = query.requiredJSONStrings.map { $0.map(Self.jsonString) }
+        let usable = strings.filter { !$0.isEmpty && $0.allSatisfy { !$0.trigrams.isEmpty } }
+        jsonClauses = Array(usable.prefix(Self.maxClauses))
+        for clause in lineClauses { add(clause.map(Self.trigrams)) }
     }
 
-    /// Returns the sort key of a clause, an OR of strings. Clauses with few strings and many
-    /// trigrams are evaluated first.
-    private static func cost(_ clause: [Alternative]) -> Int {
-        clause.count * 64 - (clause.map(\.trigrams.count).min() ?? 0)
+    private mutating func add(_ alternatives: [[Trigram]]) {
+        required += alternatives[0].filter { trigram in
+            !required.contains(trigram) && alternatives.allSatisfy { $0.contains(trigram) }
+        }
+        let rest = alternatives.map { $0.filter { !required.contains($0) } }
+        if !rest.contains(where: \.isEmpty) { choices.append(rest) }
+    }
+
+    private static func trigrams(of text: [UInt8]) -> [Trigram] {
+        Array(Trigram.all(of: text).prefix(maxTrigrams))
+    }
+
+    private static func jsonString(_ string: [UInt8]) -> JSONString {
+        var text: [UInt8] = []
+        // Invalid UTF-8 has no certain trigrams, so such a string stays empty.
+        for scalar in (String(validating: string, as: UTF8.self) ?? "").unicodeScalars {
+            UTF8Decoding.forEachByte(of: CaseFoldTable.shared.folded(scalar.value)) {
+                text.append($0)
+            }
+        }
+        return JSONString(
+            text: text, trigrams: trigrams(of: text), escapes: JSONEscapes(spelling: string))
+    }
+
+    /// Returns the sort key of a clause, an OR of strings. Clauses with few and long strings are
+    /// evaluated first.
+    private static func cost(_ clause: [[UInt8]]) -> Int {
+        clause.count * 64 - min(63, clause.map(\.count).min() ?? 0)
     }
 
     /// Whether the index cannot narrow the search, typically because no required string contains a
     /// trigram.
-    package var isFullScan: Bool { clauses.isEmpty }
+    package var isFullScan: Bool { lineClauses.isEmpty && jsonClauses.isEmpty }
 
-    /// Returns the blocks of a segment that may contain a match, or nil if the entire segment
-    /// should be scanned.
-    package func candidates(in index: TrigramIndexView) -> BlockSet? {
-        guard !isFullScan else { return nil }
-        var found = BlockSet(blockCount: index.blockCount, all: true)
-        for (number, clause) in clauses.enumerated() {
-            guard let blocks = Self.blocks(of: clause, in: index) else { return nil }
-            found.formIntersection(blocks)
-            if number + 1 < clauses.count, found.count <= Self.fewCandidates { break }
-        }
-        guard index.read(.unindexedMarker, into: &found) else { return nil }
-        return Double(found.count) > Self.maxCandidateFraction * Double(index.blockCount)
-            ? nil : found
+    /// Returns the documents in `ranges` that may match, and the slices that may hold a matching
+    /// line. The result may include other documents that have such a slice.
+    package func candidates(among ranges: [Range<Int>], in index: TrigramIndexView) -> BlockSet {
+        let slices = index.documentCount..<index.blockCount
+        let all = BlockSet(blockCount: index.blockCount, ranges + [slices])
+        guard !isFullScan, !ranges.allSatisfy(\.isEmpty) else { return all }
+        return (try? narrow(all, slices: slices, CandidateFilter(index))) ?? all
     }
 
-    private static func blocks(
-        of clause: [Alternative], in index: TrigramIndexView
-    ) -> BlockSet? {
-        var union = BlockSet(blockCount: index.blockCount)
-        for alternative in clause {
-            guard let blocks = blocks(of: alternative, in: index) else { return nil }
-            union.formUnion(blocks)
-        }
-        return union
-    }
-
-    private static func blocks(of alternative: Alternative, in index: TrigramIndexView) -> BlockSet?
+    private func narrow(_ all: BlockSet, slices: Range<Int>, _ filter: CandidateFilter)
+        throws(CandidateFilter.CorruptIndex) -> BlockSet
     {
-        var found: BlockSet?
-        for trigram in alternative.trigrams {
-            var blocks = BlockSet(blockCount: index.blockCount)
-            guard index.read(trigram, into: &blocks) else { return nil }
-            if let earlier = found { blocks.formIntersection(earlier) }
-            found = blocks
-            if blocks.count <= fewCandidates { break }
+        let unindexed = try filter.blocks(with: .unindexedMarker, among: all)
+        var found = all
+        try filter.keep(required, in: &found)
+        for choice in choices where !found.isEmpty { try filter.keep(anyOf: choice, in: &found) }
+        found.formUnion(unindexed)
+        try filter.addDocumentsOfSlices(in: &found)
+        for clause in jsonClauses where !found.isEmpty {
+            // The string need not be in the slice that holds the matching line.
+            var searched = found
+            searched.insert(slices)
+            var passing = unindexed
+            for string in clause { passing.formUnion(try blocks(with: string, searched, filter)) }
+            try filter.addDocumentsOfSlices(in: &passing)
+            passing.insert(slices)
+            found.formIntersection(passing)
         }
+        return found
+    }
+
+    /// Returns the members of `set` that may contain some spelling of a JSON string.
+    private func blocks(with string: JSONString, _ set: BlockSet, _ filter: CandidateFilter)
+        throws(CandidateFilter.CorruptIndex) -> BlockSet
+    {
+        var found = set
+        try filter.keep(string.trigrams, in: &found)
+        var markers: [Trigram] = []
+        string.escapes.forEachMarker { markers.append($0) }
+        for marker in markers { found.formUnion(try filter.blocks(with: marker, among: set)) }
         return found
     }
 }
@@ -92,11 +118,18 @@ extension TrigramPlan: CustomStringConvertible {
         guard !isFullScan else {
             return "scan: the pattern has no required string of three or more bytes"
         }
-        return clauses.map { clause in
-            let texts = clause.prefix(8).map { "\"\(Self.escaped($0.text))\"" }
-            let rest = clause.count > 8 ? " or one of \(clause.count - 8) more" : ""
-            return "index: " + texts.joined(separator: " or ") + rest
-        }.joined(separator: "\n")
+        let lines =
+            lineClauses.map { "index: " + Self.description(of: $0) }
+            + jsonClauses.map {
+                "index, for the JSON path: " + Self.description(of: $0.map(\.text))
+            }
+        return lines.joined(separator: "\n")
+    }
+
+    private static func description(of clause: [[UInt8]]) -> String {
+        let texts = clause.prefix(8).map { "\"\(escaped($0))\"" }
+        let rest = clause.count > 8 ? " or one of \(clause.count - 8) more" : ""
+        return texts.joined(separator: " or ") + rest
     }
 
     private static func escaped(_ text: [UInt8]) -> String {

@@ -12,6 +12,8 @@ struct CompactionState {
     /// The offset up to which the on-disk segment being compacted is known to be in the page cache.
     var readUpTo = 0
     var copiedBytes: UInt64 = 0
+    /// The bytes written or removed in the last few seconds, as a sum that decays.
+    var recentBytes = 0
     /// The latest wall-clock time passed to the store, used to detect expired values.
     var now = WallTime(milliseconds: .min)
 
@@ -73,8 +75,14 @@ extension RecordStore {
     package mutating func compact(budget bytes: Int, now: WallTime) -> Int {
         compactor.now = now
         let minAllowance = segments.sealedBytes / 16
-        let isEager = segmentLog?.isOutOfSpace ?? true
+        let isEager = segmentLog?.isOutOfSpace ?? !isKeepingIndexes
         return compact(bytes, allowance: isEager ? minAllowance : deadAllowance)
+    }
+
+    /// Whether compaction waits for writes to pause. Moved records lose their search index, and
+    /// keeping little dead space under steady writes would move all of them again and again.
+    private var isKeepingIndexes: Bool {
+        segments.searchIndexBytes > 0 && compactor.recentBytes > segments.sealedBytes / 1024
     }
 
     /// Compacts until a segment's file can be deleted, in memory or on disk, because the log's
@@ -134,6 +142,7 @@ extension RecordStore {
 
     /// Performs compaction work in proportion to the size of a record just written or removed.
     mutating func compactInProportion(to size: Int) {
+        compactor.recentBytes += size
         guard compactor.victim != 0 || needsCompaction(deadAllowance) || needsColdCompaction else {
             compactor.debt = 0
             return

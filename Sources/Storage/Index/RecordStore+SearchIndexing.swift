@@ -30,6 +30,7 @@ package struct SegmentIndexingJob: Sendable {
 extension RecordStore {
     /// Updates each segment's activity counters. Call about ten times per second.
     package mutating func tickIndexing() {
+        compactor.recentBytes = compactor.recentBytes * 31 / 32
         for number in segments.states.indices where !segments.states[number].isFree {
             let tail = segments.states[number].tail
             segments.update(number) { state in

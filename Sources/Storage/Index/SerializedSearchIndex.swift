@@ -21,7 +21,7 @@ package final class SerializedSearchIndex: Sendable {
     /// The constants of the serialised format; sizes are in bytes.
     private enum Layout {
         static let magic: UInt32 = 0x4958_5647
-        static let version: UInt16 = 1
+        static let version: UInt16 = 2
         static let header = 16
         static let part = 16
     }

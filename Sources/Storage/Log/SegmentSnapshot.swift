@@ -1,3 +1,5 @@
+import CLinux
+
 /// A point-in-time view of one segment that any thread can read without locking.
 ///
 /// The segment stays mapped while the snapshot is retained. Snapshots taken together contain each
@@ -60,6 +62,12 @@ package struct SegmentSnapshot: Sendable {
     /// must pass their checksum.
     package func isIntact(_ record: RecordView) -> Bool {
         !isCold || !record.isCorruptSentinel && record.hasValidChecksum
+    }
+
+    /// Starts loading `lines` cache lines from `offset`, which may be past the tail.
+    @inline(__always)
+    package func prefetch(at offset: Int, lines: Int) {
+        for line in 0..<lines { grepvine_prefetch(segment.base + offset + line &* 64) }
     }
 
     package func isDead(at offset: Int) -> Bool { dead.contains(offset) }

@@ -9,8 +9,9 @@ struct IndexedDocuments {
     private(set) var records: [Int] = []
     let parts: SegmentIndexParts
 
-    /// Builds the index, skipping the documents whose numbers are in `dead`.
-    init(_ documents: [(key: [UInt8], value: [UInt8])], dead: Set<Int> = [], blockSize: Int = 256) {
+    /// Builds the index. Document `n` is in partition `n`, modulo the number of partitions.
+    init(_ documents: [(key: [UInt8], value: [UInt8])], sliceSize: Int = 256, maxBytes: Int = .max)
+    {
         var keys: [Range<Int>] = []
         for (number, document) in documents.enumerated() {
             records.append(bytes.count)
@@ -25,23 +26,23 @@ struct IndexedDocuments {
         }
         let (records, values) = (records, values)
         parts = bytes.withUnsafeBytes { segment in
-            var builder = SegmentIndexBuilder(segment, blockSize: blockSize)
+            var builder = SegmentIndexBuilder(segment, sliceSize: sliceSize)
             for number in documents.indices {
-                if dead.contains(number) {
-                    builder.skip(record: records[number])
-                } else {
-                    builder.add(
-                        record: records[number], key: keys[number], value: values[number])
-                }
+                builder.add(
+                    IndexInput(
+                        record: records[number]..<values[number].upperBound, key: keys[number],
+                        value: values[number],
+                        partition: Partition(number: UInt16(number % Partition.count))))
             }
-            return builder.finish()
+            return builder.finish(maxBytes: maxBytes, decode: { _ in [] }) ?? SegmentIndexParts()
         }
     }
 
-    init(_ values: [[UInt8]], blockSize: Int = 256) {
+    /// Builds the index of values whose keys are in the order given.
+    init(_ values: [[UInt8]], sliceSize: Int = 256, maxBytes: Int = .max) {
         self.init(
-            values.enumerated().map { (Array("key\($0.offset)".utf8), $0.element) },
-            blockSize: blockSize)
+            values.enumerated().map { (Array("key\(1_000_000 + $0.offset)".utf8), $0.element) },
+            sliceSize: sliceSize, maxBytes: maxBytes)
     }
 
     func withIndex<Result>(_ body: (TrigramIndexView) throws -> Result) throws -> Result {
@@ -51,10 +52,19 @@ struct IndexedDocuments {
         }
     }
 
-    /// Returns the blocks that overlap the value of document `number`.
-    func blocks(of number: Int, in index: TrigramIndexView) -> [Int] {
-        (0..<index.blockCount).filter {
-            index.block($0).map { $0.range.overlaps(values[number]) } ?? false
+    /// Returns the blocks of a document and the bytes of the segment that each one covers.
+    func blocks(of number: Int, in index: TrigramIndexView) -> [(block: Int, range: Range<Int>)] {
+        let slices = index.sliceBlocks(of: number).compactMap { block in
+            index.slice(block).map { (block, $0.range) }
+        }
+        return slices.isEmpty ? [(number, values[number])] : slices
+    }
+
+    /// Returns the numbers of the documents that may match a query.
+    func candidates(_ query: GrepQuery) throws -> [Int] {
+        try withIndex { index in
+            let found = try TrigramPlan(query).candidates(among: [values.indices], in: index)
+            return values.indices.filter(found.contains)
         }
     }
 }
@@ -64,14 +74,14 @@ struct InvalidIndexError: Error {}
 extension SegmentIndexParts {
     func withIndex<Result>(_ body: (TrigramIndexView?) throws -> Result) rethrows -> Result {
         try header.withUnsafeBytes { facts in
-            try blocks.withUnsafeBytes { units in
+            try slices.withUnsafeBytes { slices in
                 try documents.withUnsafeBytes { documents in
                     try dictionary.withUnsafeBytes { dictionary in
                         try postings.withUnsafeBytes { postings in
                             try body(
                                 TrigramIndexView(
-                                    header: IndexSection(facts), blockCount: IndexSection(units),
-                                    documentCount: IndexSection(documents),
+                                    header: IndexSection(facts), documents: IndexSection(documents),
+                                    slices: IndexSection(slices),
                                     dictionary: IndexSection(dictionary),
                                     postings: IndexSection(postings)))
                         }

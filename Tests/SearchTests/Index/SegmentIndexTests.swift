@@ -14,51 +14,81 @@ struct SegmentIndexTests {
         return documents
     }
 
-    @Test("each trigram lists exactly the blocks that contain it", arguments: 1...2 as ClosedRange)
-    func exact(seed: UInt64) throws {
-        let documents = Self.documents(seed)
-        let indexed = IndexedDocuments(documents)
+    @Test(
+        "a trigram lists the blocks that contain it, and no others if the index has room",
+        arguments: 1...2 as ClosedRange, [Int.max, 0])
+    func lists(seed: UInt64, maxBytes: Int) throws {
+        let documents = Self.documents(seed).map { Array(String(decoding: $0, as: UTF8.self).utf8) }
+        let indexed = IndexedDocuments(documents, maxBytes: maxBytes)
         try indexed.withIndex { index in
-            var expected: [Trigram: [Int]] = [:]
-            for block in 0..<index.blockCount {
-                let (range, _) = try #require(index.block(block))
-                var trigrams: Set<Trigram> = []
-                for value in indexed.values where value.overlaps(range) {
-                    trigrams.formUnion(
-                        ReferenceCaseFold.trigrams(Array(indexed.bytes[value.clamped(to: range)])))
+            var expected: [Trigram: Set<Int>] = [:]
+            for (block, range) in documents.indices.flatMap({ indexed.blocks(of: $0, in: index) }) {
+                for trigram in ReferenceCaseFold.trigrams(Array(indexed.bytes[range])) {
+                    expected[trigram, default: []].insert(block)
                 }
-                for trigram in trigrams { expected[trigram, default: []].append(block) }
             }
+            var folded = 0
             for (trigram, blocks) in expected {
-                #expect(Self.blocks(of: trigram, in: index) == blocks)
+                let list = try #require(index.list(of: trigram))
+                var set = BlockSet(blockCount: index.blockCount, [0..<index.blockCount])
+                #expect(list.intersect(&set, index.postings))
+                #expect(blocks.allSatisfy(set.contains))
+                if list.encoding == .folded { folded += 1 }
+                if list.encoding == .deltas || list.encoding == .bitmap {
+                    #expect(set.count == blocks.count)
+                }
             }
-            #expect(Self.blocks(of: .unindexedMarker, in: index) == [])
-            #expect(index.trigramCount == expected.count)
+            #expect((folded == 0) == (maxBytes == .max))
         }
     }
 
-    private static func blocks(of trigram: Trigram, in index: TrigramIndexView) -> [Int] {
-        var set = BlockSet(blockCount: index.blockCount)
-        #expect(index.read(trigram, into: &set))
-        return (0..<index.blockCount).filter(set.contains)
-    }
-
-    @Test("blocks are contiguous and never split a line")
-    func blocks() throws {
+    @Test("the slices of a large value cover it and never split a line")
+    func slices() throws {
         let documents = Self.documents(9)
         let indexed = IndexedDocuments(documents)
         try indexed.withIndex { index in
-            var end = 0
-            for block in 0..<index.blockCount {
-                let (range, record) = try #require(index.block(block))
-                #expect(range.lowerBound == end)
-                #expect(indexed.records.last { $0 <= range.lowerBound } == record)
-                if let value = indexed.values.first(where: { $0.contains(range.lowerBound) }) {
-                    #expect(indexed.bytes[range.lowerBound - 1] == 10, "\(value)")
+            #expect(index.blockCount > index.documentCount + 10)
+            for (number, value) in indexed.values.enumerated() {
+                var end = value.lowerBound
+                for (_, range) in indexed.blocks(of: number, in: index) {
+                    #expect(range.lowerBound == end)
+                    #expect(end == value.lowerBound || indexed.bytes[end - 1] == 10)
+                    end = range.upperBound
                 }
-                end = range.upperBound
+                #expect(end == value.upperBound)
             }
-            #expect(end == indexed.bytes.count)
+        }
+    }
+
+    @Test("an index of a sixth of the data selects few small documents besides the matching ones")
+    func smallDocuments() throws {
+        var random = SeededGenerator(seed: 4)
+        let letters = Array("etaoinshrdlucmfwyp  ".utf8)
+        let documents = (0..<12_000).map { number in
+            (0..<150).map { _ in letters.randomElement(using: &random) ?? 0 }
+                + Array((number % 100 == 0 ? " was declined" : "").utf8)
+        }
+        let maxBytes = documents.count * 200 / 6
+        let indexed = IndexedDocuments(documents, maxBytes: maxBytes)
+        #expect(indexed.parts.all.reduce(0) { $0 + $1.count } <= maxBytes + maxBytes / 50)
+        let found = try indexed.candidates(GrepQuery("was declined"))
+        #expect(Set(found).isSuperset(of: stride(from: 0, to: documents.count, by: 100)))
+        #expect(found.count < 2 * 120)
+    }
+
+    @Test("documents are taken only from the requested range and partitions")
+    func partitions() throws {
+        let indexed = IndexedDocuments(Array(repeating: [97], count: 300))
+        let partitions = PartitionSet(Partition.all.filter { $0.number % 50 == 0 })
+        try indexed.withIndex { index in
+            let candidates = BlockSet(blockCount: 300, [0..<100, 101..<300])
+            var (range, found) = (1..<250, [IndexedDocument]())
+            for (limit, expected) in [(1, [50]), (9, [50, 150, 200])] {
+                index.takeDocuments(
+                    from: &range, among: candidates, in: partitions, limit: limit, into: &found)
+                #expect(found.map { Int($0.offset) } == expected.map { indexed.records[$0] })
+                #expect(range.isEmpty == (limit == 9))
+            }
         }
     }
 
@@ -67,33 +97,18 @@ struct SegmentIndexTests {
         var random = SeededGenerator(seed: 5)
         let keys = (0..<200).map { _ in
             Array("dir/".utf8)
-                + (0..<Int.random(in: 1..<14, using: &random)).map { _ in
-                    UInt8.random(in: 0...2, using: &random) &* 127
+                + (0..<Int.random(in: 1..<20, using: &random)).map { _ in
+                    UInt8.random(in: 0..<8, using: &random) / 7 &* 200
                 }
         }
         let unique = Array(Set(keys)).sorted { $0.lexicographicallyPrecedes($1) }.shuffled(
             using: &random)
-        let indexed = IndexedDocuments(unique.map { ($0, [97]) }, dead: [3, 7])
-        let alive = unique.indices.filter { $0 != 3 && $0 != 7 }
-        let expected = alive.sorted { unique[$0].lexicographicallyPrecedes(unique[$1]) }
+        let indexed = IndexedDocuments(unique.map { ($0, [97]) })
+        let expected = unique.indices.sorted { unique[$0].lexicographicallyPrecedes(unique[$1]) }
         try indexed.withIndex { index in
             #expect(
                 (0..<index.documentCount).map(index.document)
                     == expected.map { indexed.records[$0] })
-        }
-    }
-
-    @Test("dead records are not indexed")
-    func dead() throws {
-        let documents = [("a", "needle"), ("b", "haystack")].map {
-            (Array($0.0.utf8), Array($0.1.utf8))
-        }
-        let indexed = IndexedDocuments(documents, dead: [0])
-        try indexed.withIndex { index in
-            let needle = try TrigramPlan(GrepQuery("needle")).candidates(in: index)
-            #expect(needle?.isEmpty == true)
-            let haystack = try TrigramPlan(GrepQuery("haystack")).candidates(in: index)
-            #expect(haystack == nil)
         }
     }
 
@@ -106,16 +121,11 @@ struct SegmentIndexTests {
             (0..<6000).map { _ in UInt8.random(in: 11...255, using: &random) }, at: 20)
         documents.insert(
             (0..<6000).map { _ in digits.randomElement(using: &random) ?? 0 }, at: 30)
+        documents.append((0..<100).map { _ in UInt8.random(in: 11...255, using: &random) })
         let indexed = IndexedDocuments(documents)
-        try indexed.withIndex { index in
-            let (binary, text) = (
-                indexed.blocks(of: 20, in: index), indexed.blocks(of: 30, in: index)
-            )
-            for (pattern, expected) in [("needle", text), ("приветы", binary + text)] {
-                let blocks = try #require(try TrigramPlan(GrepQuery(pattern)).candidates(in: index))
-                #expect((0..<index.blockCount).filter(blocks.contains) == expected)
-            }
-        }
+        #expect(try indexed.candidates(GrepQuery("needle")) == [30])
+        #expect(try indexed.candidates(GrepQuery("приветы")) == [20, 30, 42])
+        #expect(try indexed.candidates(GrepQuery(#"\x01\x02\x03"#)) == [20, 30, 42])
     }
 
     @Test("an empty segment has an empty index")
@@ -123,17 +133,18 @@ struct SegmentIndexTests {
         try IndexedDocuments([[UInt8]]()).withIndex { index in
             #expect(index.blockCount == 0)
             #expect(index.trigramCount == 0)
-            #expect(index.block(0) == nil)
+            #expect(index.slice(0) == nil)
             #expect(index.document(0) == nil)
-            let needle = try TrigramPlan(GrepQuery("needle")).candidates(in: index)
-            #expect(needle?.isEmpty == true)
+            let needle = try TrigramPlan(GrepQuery("needle")).candidates(among: [0..<0], in: index)
+            #expect(needle.isEmpty)
         }
     }
 
     @Test("reading a corrupt index terminates and stays in bounds", arguments: 1...3 as ClosedRange)
     func corrupted(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
-        let intact = IndexedDocuments(Self.documents(seed, 20)).parts
+        let intact = IndexedDocuments(Self.documents(seed, 20), maxBytes: seed == 1 ? .max : 0)
+            .parts
         let plans = try ["foo", "(a|b)+c", "привет", "^int"].map { try TrigramPlan(GrepQuery($0)) }
         var opened = 0
         for _ in 0..<400 {
@@ -142,12 +153,13 @@ struct SegmentIndexTests {
             parts.withIndex { index in
                 guard let index else { return }
                 opened += 1
-                for plan in plans { _ = plan.candidates(in: index) }
-                for block in 0..<min(index.blockCount, 500) {
-                    if let block = index.block(block) {
-                        #expect(block.range.upperBound <= index.segmentBytes)
-                    }
-                    _ = index.document(block)
+                for plan in plans {
+                    _ = plan.candidates(among: [0..<index.documentCount], in: index)
+                }
+                for block in 0..<min(index.blockCount, 100) {
+                    #expect(index.slice(block)?.range.upperBound ?? 0 <= index.segmentBytes)
+                    #expect(index.document(block) ?? 0 <= index.segmentBytes)
+                    #expect(index.sliceBlocks(of: block).upperBound <= index.blockCount)
                 }
             }
         }
@@ -159,7 +171,7 @@ extension SegmentIndexParts {
     /// Changes, removes or appends one byte in a random section.
     fileprivate mutating func corrupt(_ random: inout SeededGenerator) {
         let fields: [WritableKeyPath<SegmentIndexParts, [UInt8]>] = [
-            \.header, \.blocks, \.documents, \.dictionary, \.postings,
+            \.header, \.slices, \.documents, \.dictionary, \.postings,
         ]
         let field = fields[Int.random(in: 0..<fields.count, using: &random)]
         guard !self[keyPath: field].isEmpty else { return }

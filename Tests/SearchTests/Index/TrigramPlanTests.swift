@@ -49,7 +49,7 @@ struct TrigramPlanTests {
             (0..<60).map { _ in
                 RandomPattern.document(&random, length: Int.random(in: 1..<500, using: &random))
             } + Corpus.documents
-        let indexed = IndexedDocuments(documents)
+        let indexed = IndexedDocuments(documents, maxBytes: seed == 0 ? .max : 0)
         var narrowed = 0
         for _ in 0..<30 {
             let pattern = RandomPattern.make(&random)
@@ -65,6 +65,27 @@ struct TrigramPlanTests {
         #expect(narrowed > 5)
     }
 
+    @Test("a JSON path selects the documents that have its strings in any spelling")
+    func json() throws {
+        let padding = String(repeating: #""filler","# + "\n", count: 100)
+        let documents =
+            [
+                #"{"status":"a/Éb"}"#, #"{"status":"other"}"#, #"{"st\u0061tus":"a/Éb"}"#,
+                #"{"status":"a\/Éb"}"#, #"{"status":"a/\u00c9b"}"#,
+                #"{"status":"a/Éb","list":[\#(padding)"needle"]}"#,
+                #"{"status":"other","list":[\#(padding)"needle"]}"#,
+            ] + Array(repeating: "{}", count: 10)
+        let indexed = IndexedDocuments(documents.map { Array($0.utf8) })
+        var query = GrepQuery("")
+        query.filter.jsonPath = #"$.status == "a/Éb""#
+        #expect(try indexed.candidates(query) == [0, 2, 3, 4, 5])
+        query.pattern = "needle"
+        #expect(try indexed.candidates(query) == [5])
+        query.pattern = ""
+        query.filter.jsonPath = #"$.status == "other""#
+        #expect(try indexed.candidates(query) == [1, 2, 6])
+    }
+
     /// Checks that every matching line is in a candidate block. Returns 1 if the index narrowed the
     /// search, otherwise 0.
     private func expectSound(
@@ -72,17 +93,20 @@ struct TrigramPlanTests {
     ) throws -> Int {
         let plan = try TrigramPlan(query)
         return try indexed.withIndex { index in
-            guard let candidates = plan.candidates(in: index) else { return 0 }
+            let candidates = plan.candidates(among: [documents.indices], in: index)
+            guard candidates.count < index.blockCount else { return 0 }
             var matcher = try LineMatcher(query)
             for (number, document) in documents.enumerated() {
                 for line in matcher.search(document.span.bytes, key: "k", version: .zero)?.lines
                     ?? []
                 {
                     let position = indexed.values[number].lowerBound + line.offset
-                    let block = (0..<index.blockCount).last {
-                        index.block($0).map { $0.range.lowerBound <= position } ?? false
+                    let block = indexed.blocks(of: number, in: index).last {
+                        $0.range.lowerBound <= position
                     }
-                    let isCandidate = block.map { candidates.contains($0) } ?? false
+                    let isCandidate =
+                        candidates.contains(number)
+                        && block.map { candidates.contains($0.block) } == true
                     #expect(
                         isCandidate,
                         "/\(query.pattern)/ \(plan) line \(line.number) of document \(number)")

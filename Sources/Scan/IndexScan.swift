@@ -1,0 +1,162 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+/// The scan of the indexed part of a segment. It reads only the candidates that are in the search's
+/// partitions and key range, in key order and one window of them at a time.
+struct IndexScan {
+    private let index: TrigramIndexView
+    private let candidates: BlockSet
+    /// The ranges of the document table that are still to be visited, the next one last.
+    private var ranges: [Range<Int>]
+    private var window: [IndexedDocument] = []
+    private var position = 0
+    private var isWindowOpen = false
+    private var windowSize: Int
+
+    private static let maxWindowSize = 256
+    /// The first window of a search with a limit, which may need few documents of each segment.
+    private static let minWindowSize = 4
+    /// How many documents ahead of the search the processor loads, and how much of each.
+    private static let (prefetchDistance, prefetchLines) = (24, 8)
+
+    init(
+        _ index: TrigramIndexView, of segment: SegmentSnapshot, _ plan: TrigramPlan?,
+        _ task: SearchTask
+    ) {
+        self.index = index
+        let ranges = Self.ranges(in: index, of: segment, task)
+        candidates =
+            plan?.candidates(among: ranges, in: index)
+            ?? BlockSet(blockCount: index.blockCount, [0..<index.blockCount])
+        self.ranges = ranges.reversed()
+        windowSize =
+            task.query.limit != nil
+            ? Self.minWindowSize : segment.isCold ? index.documentCount : Self.maxWindowSize
+    }
+
+    /// Returns the positions of the chunks, if they are needed, and then of the keys that have the
+    /// query's prefix and are not before its start.
+    private static func ranges(
+        in index: TrigramIndexView, of segment: SegmentSnapshot, _ task: SearchTask
+    ) -> [Range<Int>] {
+        let prefix = task.query.keyPrefix
+        let bounds = [prefix, task.after?.bytes ?? [], task.position?.key.bytes ?? []]
+        let first = bounds.max { $0.lexicographicallyPrecedes($1) } ?? []
+        let keys = index.positions(withPrefix: prefix, from: first, in: segment)
+        guard task.hasCollections else { return [keys] }
+        let hidden = index.positions(
+            withPrefix: InternalKey.prefix, from: InternalKey.prefix, in: segment)
+        return (task.query.requiresMatchingLine ? [hidden] : []) + [
+            keys.clamped(to: 0..<hidden.lowerBound),
+            keys.clamped(to: hidden.upperBound..<index.documentCount),
+        ]
+    }
+
+    var isFinished: Bool { ranges.isEmpty && !isWindowOpen }
+
+    /// Appends the matches of the next window in key order. Returns false if it was interrupted,
+    /// in which case the next call continues that window.
+    mutating func advance(
+        _ matches: inout [MatchedDocument], in segment: borrowing SegmentSnapshot,
+        _ scanner: inout DocumentScanner, _ poll: () -> Bool
+    ) -> Bool {
+        if !isWindowOpen { openWindow(in: segment, scanner.task.partitions) }
+        while position < window.count {
+            prefetch(position + Self.prefetchDistance, in: segment)
+            let document = window[position]
+            position += 1
+            guard !segment.isDead(at: Int(document.offset)) else { continue }
+            let record = segment.record(at: Int(document.offset))
+            if scanner.covers(record, of: segment) {
+                let match = inspect(record, document, of: segment, &scanner)
+                if scanner.hasEnded { return false }
+                if let match { matches.append(match) }
+            }
+            if scanner.isInterrupted(after: record.size, poll) { return false }
+        }
+        isWindowOpen = false
+        if segment.isCold { matches.sortByKey(poll) }
+        return true
+    }
+
+    private mutating func openWindow(
+        in segment: borrowing SegmentSnapshot, _ partitions: PartitionSet
+    ) {
+        window.removeAll(keepingCapacity: true)
+        (position, isWindowOpen) = (0, true)
+        // A window lies within one range, so that all chunks are inspected before the first match.
+        while window.isEmpty, var range = ranges.popLast() {
+            index.takeDocuments(
+                from: &range, among: candidates, in: partitions, limit: windowSize, into: &window)
+            if !range.isEmpty { ranges.append(range) }
+        }
+        // A file is read in its own order, and in few passes.
+        if segment.isCold { window.sort { $0.offset < $1.offset } }
+        windowSize =
+            segment.isCold
+            ? min(8 * windowSize, index.documentCount) : min(2 * windowSize, Self.maxWindowSize)
+        for position in 0..<Self.prefetchDistance { prefetch(position, in: segment) }
+    }
+
+    @inline(__always)
+    private func prefetch(_ position: Int, in segment: borrowing SegmentSnapshot) {
+        guard position < window.count else { return }
+        let document = window[position]
+        segment.prefetch(
+            at: Int(document.offset), lines: min(document.attributes.cacheLines, Self.prefetchLines)
+        )
+    }
+
+    @inline(__always)
+    private func inspect(
+        _ record: RecordView, _ document: IndexedDocument, of segment: borrowing SegmentSnapshot,
+        _ scanner: inout DocumentScanner
+    ) -> MatchedDocument? {
+        guard document.attributes.isSliced, scanner.task.query.requiresMatchingLine else {
+            scanner.work.candidateBlocks += 1
+            return scanner.inspect(record, of: segment)
+        }
+        let slices = candidateSlices(of: Int(document.number))
+        scanner.work.candidateBlocks += UInt64(slices?.count ?? 1)
+        return slices?.isEmpty == true ? nil : scanner.inspect(record, of: segment, slices: slices)
+    }
+
+    /// Returns the byte ranges of a document's candidate slices, or nil if the index is corrupt.
+    private func candidateSlices(of document: Int) -> [Range<Int>]? {
+        var slices: [Range<Int>] = []
+        for block in index.sliceBlocks(of: document) where candidates.contains(block) {
+            guard let slice = index.slice(block) else { return nil }
+            slices.append(slice.range)
+        }
+        return slices
+    }
+}
+
+extension TrigramIndexView {
+    /// Returns the positions in the document table of the keys that have `prefix` and are not below
+    /// `first`.
+    fileprivate func positions(
+        withPrefix prefix: [UInt8], from first: [UInt8], in segment: SegmentSnapshot
+    ) -> Range<Int> {
+        let start =
+            first.isEmpty ? 0 : partitionPoint(in: segment) { $0.lexicographicallyPrecedes(first) }
+        guard !prefix.isEmpty, start < documentCount else { return start..<documentCount }
+        let end = partitionPoint(in: segment) {
+            $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix)
+        }
+        return start..<max(start, end)
+    }
+}
+
+extension [MatchedDocument] {
+    /// Sorts by key. That can take long, so `poll` is called every 4,096 comparisons.
+    mutating func sortByKey(_ poll: () -> Bool) {
+        var comparisons = 0
+        sort {
+            comparisons += 1
+            if comparisons % 4096 == 0 { _ = poll() }
+            return $0.record.precedes($1.record)
+        }
+    }
+}

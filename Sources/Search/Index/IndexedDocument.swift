@@ -1,0 +1,34 @@
+package import GrepvineDistCore
+
+/// An entry of an index's document table.
+package struct IndexedDocument: Sendable {
+    /// The position in key order, which is also the number of the document's block.
+    package let number: UInt32
+    /// The offset of the record in the segment.
+    package let offset: UInt32
+    package let attributes: DocumentAttributes
+}
+
+/// The facts about a document that a search needs before it reads the record, in 16 bits.
+package struct DocumentAttributes: Sendable {
+    private(set) var bits: UInt16
+
+    private static let maxCacheLines = 31
+
+    init(bits: UInt16) { self.bits = bits }
+
+    init(_ partition: Partition, record: Range<Int>) {
+        let lines = (record.upperBound + 63) / 64 - record.lowerBound / 64
+        bits = partition.number | UInt16(min(lines, Self.maxCacheLines)) << 10
+    }
+
+    package var partition: Partition { Partition(number: bits & 1023) }
+
+    /// The number of 64-byte cache lines that the record touches, at most 31.
+    package var cacheLines: Int { Int(bits >> 10) & Self.maxCacheLines }
+
+    /// Whether the value is indexed in slices, each of which is a block of its own.
+    package var isSliced: Bool { bits >> 15 == 1 }
+
+    mutating func markSliced() { bits |= 1 << 15 }
+}

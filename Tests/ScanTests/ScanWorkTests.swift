@@ -1,0 +1,88 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineScan
+@testable import NodeTestSupport
+
+@Suite("The bytes that a search reads")
+struct ScanWorkTests {
+    private static let count = 3000
+
+    /// Stores small JSON documents of ten tenants, in an order unrelated to their keys. One in a
+    /// hundred has failed.
+    private static func fixture() -> SearchFixture {
+        let fixture = SearchFixture(segmentSize: 1 << 17, blockSize: 8192)
+        for step in 0..<count {
+            let number = step * 7919 % count
+            let status = number % 100 == 7 ? "failed" : "paid"
+            let text = #"{"id":\#(number),"status":"\#(status)","note":"\#(number * 104_729)"}"#
+            fixture.set(Key("tenant\(number % 10):\(number)"), Array(text.utf8))
+        }
+        fixture.indexAll()
+        return fixture
+    }
+
+    @Test("owners that divide the partitions search each byte once", arguments: [true, false])
+    func once(withIndex: Bool) throws {
+        let snapshot = Self.fixture().snapshot(withIndex: withIndex)
+        let query = GrepQuery("[0-9]{9}")
+        let all = try SearchFixture.run(query, snapshot)
+        let shares = try (0..<3).map { share in
+            let partitions = PartitionSet(Partition.all.filter { $0.number % 3 == share })
+            return try SearchFixture.run(query, snapshot, partitions: partitions).work.scannedBytes
+        }
+        #expect(shares.reduce(0, +) == all.work.scannedBytes)
+        #expect(shares.allSatisfy { $0 < all.work.scannedBytes * 2 / 5 })
+    }
+
+    @Test("a literal and a JSON path read little more than the matching documents")
+    func selective() throws {
+        let fixture = Self.fixture()
+        var byPath = GrepQuery("")
+        byPath.filter.jsonPath = #"$.status == "failed""#
+        for query in [GrepQuery(#""status":"failed""#), byPath] {
+            let (hits, work) = try SearchFixture.run(query, fixture.snapshot(withIndex: true))
+            #expect(try hits.count == Self.count / 100 && hits == fixture.expected(query))
+            #expect(work.documents < Self.count / 5)
+        }
+    }
+
+    @Test("a prefix and a limit skip the values that they exclude", arguments: [true, false])
+    func prefixAndLimit(withIndex: Bool) throws {
+        let fixture = Self.fixture()
+        let snapshot = fixture.snapshot(withIndex: withIndex)
+        var query = GrepQuery("[a-z]")
+        let expected = try fixture.expected(query)
+        query.limit = 5
+        let (hits, work) = try SearchFixture.run(query, snapshot)
+        #expect(hits == Array(expected.prefix(6)))
+        #expect(work.documents < Self.count / (withIndex ? 10 : 3))
+        (query.limit, query.keyPrefix) = (nil, Array("tenant3:".utf8))
+        #expect(try SearchFixture.run(query, snapshot).work.documents == Self.count / 10)
+    }
+
+    @Test(
+        "a search that continues past its limit or is interrupted returns every hit once",
+        arguments: [true, false])
+    func continues(withIndex: Bool) throws {
+        let fixture = Self.fixture()
+        var query = GrepQuery("paid")
+        let expected = try fixture.expected(query)
+        (query.limit, query.consistency) = (3, .quorum)
+        var search = try SnapshotSearch(
+            SearchTask(
+                id: 1, query: query, partitions: PartitionSet(Partition.all),
+                time: WallTime(milliseconds: 1), snapshot: fixture.snapshot(withIndex: withIndex),
+                timeout: .seconds(60)))
+        var hits: [DocumentHit] = []
+        var state = SearchState.inProgress
+        while !state.isFinal {
+            let report = search.report(shouldStop: { false }, shouldYield: { true })
+            hits += report.hits
+            state = report.state
+        }
+        #expect(state == .complete && hits == expected)
+    }
+}
