@@ -214,7 +214,7 @@ package struct SnapshotSearch {
         }
         let isHit = scanner.matcher.search(
             record.value.bytes, key: record.key, version: record.version, after: task.position,
-            into: &batch.hits)
+            hasPassedFilter: true, into: &batch.hits)
         if isHit { countLastHit(of: batch) }
     }
 }
