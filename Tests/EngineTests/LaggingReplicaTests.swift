@@ -19,11 +19,13 @@ struct LaggingReplicaTests {
         }
     }
 
-    private func reconnectThird(_ cluster: ThreeNodeCluster) -> [PeerMessageKind: Int] {
+    private func reconnectThird(_ cluster: ThreeNodeCluster, to index: Int = 0) -> [PeerMessageKind:
+        Int]
+    {
         cluster.isolated = []
         let version = ProtocolVersion.supported.upperBound
-        cluster.nodes[0].node.handle(
-            .linkUp(Self.third, protocolVersion: version), at: cluster.nodes[0].now)
+        cluster.nodes[index].node.handle(
+            .linkUp(Self.third, protocolVersion: version), at: cluster.nodes[index].now)
         return cluster.exchange()
     }
 
@@ -82,6 +84,40 @@ struct LaggingReplicaTests {
         #expect(cluster.call([["SET", "k", "present"]]).reply == "+OK\r\n")
         _ = reconnectThird(cluster)
         for index in 0..<3 { #expect(cluster.value(of: "k", at: index) == "present") }
+    }
+
+    @Test(
+        "atomic commands and deletes share frames while a replica is disconnected (H1)",
+        arguments: ["INCR", "DEL"])
+    func afterRead(command: String) {
+        let cluster = ThreeNodeCluster()
+        _ = cluster.call(Self.keys.map { ["SET", $0, "0"] })
+        disconnectThird(cluster)
+        let (reply, frames) = cluster.call(Self.keys.map { [command, $0] })
+        #expect(reply == String(repeating: ":1\r\n", count: 30) && frames[.write] == nil)
+        _ = reconnectThird(cluster, to: 1)
+        _ = reconnectThird(cluster)
+        let expected = command == "INCR" ? "1" : ""
+        #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: 2) == expected })
+    }
+
+    @Test("a non-owner reads the versions first while an owner is down, in batches (W2)")
+    func nonOwner() {
+        let cluster = ThreeNodeCluster()
+        let members = cluster.nodes[0].node.topology?.members ?? []
+        let absent = Member(
+            id: NodeID(high: 4, low: 1), name: "n4", address: Address(host: "h4", port: 1))
+        for test in cluster.nodes {
+            test.node.context.topology = Topology(
+                cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: 3,
+                members: members + [absent],
+                ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 3] })
+            test.node.context.updatePeers()
+        }
+        let (reply, frames) = cluster.call(Self.writes)
+        #expect(reply == Self.allOK && frames[.versionBatch] == 1 && frames[.writeBatch] == 2)
+        #expect(frames[.read] == nil && frames[.write] == nil)
+        #expect(cluster.nodes[0].node.pendingWork.hints == 30)
     }
 
     @Test("a suspected replica that replies gets no hints")

@@ -105,6 +105,20 @@ struct HTTPIngestTests {
         #expect(fixture.response(of: 0).has(200, #""stored":600"#))
     }
 
+    @Test("a disconnected owner does not reduce the writes in flight")
+    func windowWithoutOwner() {
+        let fixture = IngestFixture(owners: 3)
+        let test = fixture.nodes[0]
+        fixture.cluster?.isolated = [2]
+        test.node.handle(.linkDown(fixture.nodes[2].node.id), at: test.now)
+        fixture.clients[0].feed(IngestFixture.request("key=id", IngestFixture.lines(0..<600)))
+        test.advance(.milliseconds(5))
+        let batched = test.node.writes.fastPath.count
+        #expect(batched == 600)
+        #expect(fixture.response(of: 0).has(200, #""stored":600"#))
+        #expect(test.node.pendingWork.hints == 600)
+    }
+
     @Test("the documents of a stream are stored before it ends")
     func slowStream() {
         let fixture = IngestFixture(TestNode())

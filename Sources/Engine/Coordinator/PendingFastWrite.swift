@@ -5,8 +5,8 @@ struct PendingFastWrite {
     /// The operation that a write belongs to.
     enum Role {
         case set
-        /// The tombstone of a delete, whose version is above those that a quorum has returned.
-        case delete(existed: Bool)
+        /// A delete or SET whose version is above those that a quorum has returned.
+        case afterRead(existed: Bool)
         /// Paxos phase 2. The purpose is in `WritePath.purposes` until the outcome is reported.
         case accept(purpose: SlotArray<PendingWrite.Purpose>.Index)
     }

@@ -51,6 +51,9 @@ extension ReadPath {
         switch request.purpose {
         case .atomic: request.localVersion != nil
         case .delete(_, _, let retrying): retrying == nil
+        case .set(_, let mutation, _, let keepsExpiry):
+            !keepsExpiry && !context.isOwner(of: hash.partition)
+                && mutation.value.count <= WritePath.maxFastPathValueSize
         // The general path limits the memory that large values take.
         case .transaction:
             context.isOwner(of: hash.partition)
@@ -91,6 +94,12 @@ extension ReadPath {
                 return context.events.append(.readFinished(request.key, request.purpose, local))
             }
             if case .value = local { hasValue = true }
+        }
+        if case .set(let id, var mutation, let level, _) = request.purpose {
+            mutation.versionChoice = .above(version)
+            return context.events.append(
+                .mutate(
+                    mutation, level: level, .client(id, existed: true), deadline: request.deadline))
         }
         guard case .delete(let id, let level, _) = request.purpose else { return }
         delete(

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The writes that follow a quorum read: Paxos phase 2, and the tombstones of deletes (design
-/// decision 0090). They share the fast path with SET.
+/// The writes that follow a quorum read: Paxos phase 2, the tombstones of deletes, and a SET by a
+/// node that is not an owner while an owner is down (design decisions 0090 and 0093).
 extension WritePath {
     mutating func write(
         _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -80,16 +80,22 @@ extension WritePath {
         _ = fastPath[index].recordAck(from: local.preference)
     }
 
-    /// Starts the write of a delete's tombstone on the fast path. Returns false, without side
-    /// effects, if it must take the general path.
+    /// Starts a delete or SET that has read the key from a quorum on the fast path. Returns false,
+    /// without side effects, if it must take the general path.
     mutating func begin(
-        deleting key: Key, under version: Version, existed: Bool, _ id: RequestID,
+        _ mutation: Mutation, under version: Version, existed: Bool, _ id: RequestID,
         until end: Instant, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) -> Bool {
-        let hasBegun = Record.tombstone(key, version).withSource(in: replica.store) {
-            begin($0, $1, id, until: end, usesFastReply: false, &context)
+        guard mutation.admission == .ordinary, mutation.expiryChange == nil else { return false }
+        let record = Record(
+            key: mutation.key, version: version, kind: mutation.kind, expiry: mutation.expiry,
+            contentType: mutation.contentType, value: mutation.value)
+        let hasBegun = record.withSource(in: replica.store) {
+            begin($0, $1, id, ttl: mutation.ttl, until: end, usesFastReply: false, &context)
         }
-        if hasBegun { fastPath[fastPath.indices.upperBound - 1].role = .delete(existed: existed) }
+        if hasBegun {
+            fastPath[fastPath.indices.upperBound - 1].role = .afterRead(existed: existed)
+        }
         return hasBegun
     }
 
@@ -112,7 +118,7 @@ extension WritePath {
     mutating func takePurpose(of write: PendingFastWrite) -> PendingWrite.Purpose {
         switch write.role {
         case .set: .client(write.request, existed: true)
-        case .delete(let existed): .client(write.request, existed: existed)
+        case .afterRead(let existed): .client(write.request, existed: existed)
         case .accept(let index): (write.hasReplied ? nil : purposes.take(index)) ?? .cleanup
         }
     }
@@ -122,7 +128,7 @@ extension PendingFastWrite.Role {
     var versionSource: WriteCoordinator.VersionSource {
         switch self {
         case .set: .localClock
-        case .delete: .aboveQuorum
+        case .afterRead: .aboveQuorum
         case .accept: .existing
         }
     }
@@ -136,7 +142,7 @@ extension LocalReplica {
     ) -> WriteCoordinator.Reply {
         switch write.role {
         case .set: mergeOwn(record, write.hash, &context)
-        case .delete: merge(record, write.hash, expected: nil, ballot: nil, &context)
+        case .afterRead: merge(record, write.hash, expected: nil, ballot: nil, &context)
         case .accept:
             accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, &context)
         }

@@ -83,7 +83,8 @@ extension WritePath {
         let others = isLocalOwner ? owners - 1 : owners
         guard others > 0,
             let skipped = skippedOwners(
-                of: hash.partition, others: others, isAccept: accept != nil, context)
+                of: hash.partition, others: others, isAccept: accept != nil,
+                followsRead: source.version != .zero, context)
         else { return false }
         var source = source
         if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
@@ -119,10 +120,13 @@ extension WritePath {
     /// Returns the lagging owners that cannot be sent a batch, as a bit set of positions in the
     /// owner list. Returns nil if the write must take the general path.
     ///
-    /// - Parameter others: The number of the partition's owners, without this node.
+    /// - Parameters:
+    ///   - others: The number of the partition's owners, without this node.
+    ///   - followsRead: Whether the write's version was chosen after a quorum read.
     @inline(__always)
     private func skippedOwners(
-        of partition: Partition, others: Int, isAccept: Bool, _ context: borrowing NodeContext
+        of partition: Partition, others: Int, isAccept: Bool, followsRead: Bool,
+        _ context: borrowing NodeContext
     ) -> UInt16? {
         var skipped: UInt16 = 0
         for rotation in 0..<others {
@@ -138,7 +142,7 @@ extension WritePath {
         guard skipped != 0 else { return 0 }
         // A coordinator that is not an owner must first read the stored version (rule W2).
         let owners = context.routes.ownerCount(of: partition)
-        return others < owners
+        return (others < owners || followsRead)
             && owners - skipped.nonzeroBitCount >= Consistency.quorum.required(of: owners)
             ? skipped : nil
     }

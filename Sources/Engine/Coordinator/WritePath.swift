@@ -43,11 +43,11 @@ struct WritePath: ~Copyable {
         let partition = Partition(of: mutation.key)
         let (version, versionSource) = chooseVersion(
             mutation.versionChoice, partition, &context, replica)
-        if mutation.kind == .tombstone, level == .quorum, versionSource == .aboveQuorum,
+        if case .above = mutation.versionChoice, level == .quorum, versionSource == .aboveQuorum,
             case .client(let request, let existed) = purpose,
             begin(
-                deleting: mutation.key, under: version, existed: existed, request, until: deadline,
-                &context, replica)
+                mutation, under: version, existed: existed, request, until: deadline, &context,
+                replica)
         {
             return
         }

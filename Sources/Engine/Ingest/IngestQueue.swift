@@ -53,8 +53,8 @@ struct RunningIngest {
 struct IngestQueue {
     /// The maximum number of writes in flight. More would no longer fit the CPU's cache.
     static let maxPendingWrites = 2048
-    /// The maximum while writes take the general path. Each costs many times more there, and writes
-    /// that wait beyond the retry timeout are sent again, which would delay the others further.
+    /// The maximum while this many requests are on the general path, as at ONE or ALL. Each costs
+    /// many times more there, and writes that wait beyond the retry timeout are sent again.
     static let maxPendingGeneralWrites = 256
     /// The maximum number of documents that one turn of the event loop starts.
     static let sliceCount = 1024
@@ -67,8 +67,6 @@ struct IngestQueue {
     /// The total size of the batches in bytes.
     private(set) var bytes = 0
     var pendingWrites = 0
-    /// The number of writes that may be in flight, according to the path of the latest one.
-    var window = maxPendingWrites
     /// The time at which this node last generated a key stem, in 1/65,536 of a millisecond.
     var lastStemTime: UInt64 = 0
     /// The HTTP requests that `--ingest-rate` still allows; nil before the first.

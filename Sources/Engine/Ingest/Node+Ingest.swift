@@ -54,7 +54,11 @@ extension Node {
     }
 
     var canStartDocument: Bool {
-        ingest.pendingWrites < ingest.window && canAcceptRequests
+        let isSlow =
+            writes.generalPath.count + reads.generalPath.count
+            >= IngestQueue.maxPendingGeneralWrites
+        let window = isSlow ? IngestQueue.maxPendingGeneralWrites : IngestQueue.maxPendingWrites
+        return ingest.pendingWrites < window && canAcceptRequests
     }
 
     /// Starts one slice of documents, and replies to the batches that are finished.

@@ -133,7 +133,6 @@ extension Node {
         {
             run.pendingWrites += 1
             ingest.pendingWrites += 1
-            ingest.window = IngestQueue.maxPendingWrites
             return
         }
         guard !isDeferred, isKeyIdle(write.key, for: RequestID.ingestSession) else {
@@ -153,7 +152,6 @@ extension Node {
         }
         run.pendingWrites += 1
         ingest.pendingWrites += 1
-        ingest.window = IngestQueue.maxPendingGeneralWrites
         handleRequest(request(for: write, level), id, deadline: nil)
         dispatchEvents()
     }

@@ -210,9 +210,15 @@ extension Node {
         if expiration == .keep || (!isRetry && needsReadBeforeWrite(mutation.key, level)) {
             let purpose = PendingRead.Purpose.set(
                 id, mutation, level: level, keepsExpiry: expiration == .keep)
+            guard level == .quorum else {
+                return reads.read(
+                    mutation.key, level: level, purpose: purpose, deadline: deadline, &context,
+                    &replica)
+            }
             return reads.read(
-                mutation.key, level: level, purpose: purpose, deadline: deadline, &context, &replica
-            )
+                QuorumReadRequest(
+                    key: mutation.key, ballot: nil, purpose: purpose, atLeast: .zero,
+                    deadline: deadline), &context, &replica)
         }
         writes.write(
             mutation, level: level,

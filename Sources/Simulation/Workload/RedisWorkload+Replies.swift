@@ -29,7 +29,8 @@ extension RedisWorkload {
             let now = tick()
             registers[register].end(call, effect, at: now)
         case .register(let register, let call, nil):
-            let writers = (reply.elements ?? [reply]).map {
+            let writers = (reply.elements ?? [reply]).prefix(Self.registerKeys[register].count).map
+            {
                 $0 == .null ? nil : $0.numbers.first ?? -1
             }
             guard allowsEviction || Set(writers).count == 1 else {

@@ -104,8 +104,13 @@ struct RedisWorkload {
     mutating func read(register: Int, after earlier: Int? = nil) -> RedisOperation {
         let call = tick()
         registers[register].begin(call, nil, at: call, after: earlier)
-        return Self.read(
-            Self.registerKeys[register].map { ["GET", $0] }, .register(register, call: call, nil))
+        let keys = Self.registerKeys[register]
+        let purpose = RedisOperation.Purpose.register(register, call: call, nil)
+        // MGET is not atomic, so its second key is one that is never written.
+        if keys.count == 1, call.isMultiple(of: 6) {
+            return RedisOperation(["MGET", keys[0], Self.prefix + "absent"], purpose)
+        }
+        return Self.read(keys.map { ["GET", $0] }, purpose)
     }
 
     mutating func read(collection index: Int) -> RedisOperation {
