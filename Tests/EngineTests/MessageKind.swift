@@ -36,15 +36,6 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
         [write, writeReply, read, readReply, missed] + sync + repair + tombstoneGC + grep + keys
         + outcomeRecovery + rebalancing
 
-    private static let delta: [UInt8] = {
-        var long = record
-        long.value = Array(repeating: 7, count: 80)
-        return long.encoded().withUnsafeBytes { bytes in
-            let view = RecordView(start: bytes.baseAddress!)
-            return WriteDeltaMessage(view, against: view)!.encoded()
-        }
-    }()
-
     private static let write = MessageKind(
         name: "write",
         samples: [
@@ -370,9 +361,6 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 ).encoded()
             ]
         ) { TransactionProgressMessage(decoding: $0)?.encoded() },
-        MessageKind(name: "writeDelta", samples: [delta]) {
-            WriteDeltaMessage(decoding: $0)?.encoded()
-        },
         MessageKind(name: "chunksPinned", samples: [ChunksPinnedMessage(Key("list")).encoded()]) {
             ChunksPinnedMessage(decoding: $0)?.encoded()
         },

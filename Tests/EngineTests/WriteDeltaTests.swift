@@ -35,15 +35,8 @@ struct WriteDeltaTests {
         return template.map { $0.hasSuffix("#") ? $0.dropLast() + text : $0 }
     }
 
-    private static func cluster(
-        _ add: [String], padding: Int = 30, isVersion7: Bool = false
-    ) throws -> ThreeNodeCluster {
+    private static func cluster(_ add: [String], padding: Int = 30) -> ThreeNodeCluster {
         let cluster = ThreeNodeCluster()
-        if !isVersion7 {
-            var draft = TopologyDraft(try #require(cluster.nodes[0].topology))
-            draft.settings.version = 1
-            cluster.install(draft.build())
-        }
         for start in stride(from: 0, to: 1000, by: 200) {
             _ = cluster.call((start..<start + 200).map { command(add, $0, padding) })
         }
@@ -58,10 +51,10 @@ struct WriteDeltaTests {
 
     @Test(
         "one change to 1,000 elements sends a few kilobytes, with or without chunks",
-        arguments: Case.all, [30, 150])
-    func bytes(_ type: Case, padding: Int) throws {
-        let cluster = try Self.cluster(type.add, padding: padding)
-        #expect((cluster.nodes[0].node.store.chunks > 0) == (padding == 150))
+        arguments: Case.all, [30, 60, 150])
+    func bytes(_ type: Case, padding: Int) {
+        let cluster = Self.cluster(type.add, padding: padding)
+        if padding != 60 { #expect((cluster.nodes[0].node.store.chunks > 0) == (padding == 150)) }
         for change in type.changes {
             let before = (bytes: cluster.bytesDelivered, value: cluster.value(of: "k", at: 0))
             _ = cluster.call([Self.command(change, 500, padding)])
@@ -72,8 +65,8 @@ struct WriteDeltaTests {
     }
 
     @Test("a replica that lacks the base gets the complete record, and deltas after that")
-    func missingBase() throws {
-        let cluster = try Self.cluster(["SADD", "k", "m#"])
+    func missingBase() {
+        let cluster = Self.cluster(["SADD", "k", "m#"])
         let proposer = cluster.nodes[1]
         let command = QueuedCommand(
             command: AtomicCommand("sadd", "missed"), requester: .none,
@@ -91,29 +84,76 @@ struct WriteDeltaTests {
         #expect(first.frames[.deltaBaseMissing] == 1 && first.frames[.write] == 1)
         Self.expectEqualReplicas(cluster)
         let second = cluster.call([["SADD", "k", "two"]])
-        #expect(second.frames[.writeDelta] == 2 && second.frames[.write] == nil)
+        #expect(second.frames[.deltaBatch] == 2 && second.frames[.write] == nil)
     }
 
-    @Test("a peer that may run version 7 gets complete records")
-    func olderPeers() throws {
-        let cluster = try Self.cluster(["SADD", "k", "m#"], isVersion7: true)
+    @Test("a peer at protocol version 7 gets complete records")
+    func olderPeers() {
+        let cluster = Self.cluster(["SADD", "k", "m#"])
+        for test in cluster.nodes {
+            for index in test.node.peers.all.indices {
+                test.node.context.peers.all[index].protocolVersion = 7
+            }
+        }
         let frames = cluster.call([["SADD", "k", "new"]]).frames
-        #expect(frames[.writeDelta] == nil && frames[.write] == 2)
+        #expect(frames[.deltaBatch] == nil && frames[.write] == 2)
+    }
+
+    private static let base = Record(
+        key: Key("k"), version: Version(clock: HybridTimestamp(rawValue: 5 << 16), origin: 1),
+        value: Array(0..<200))
+
+    private static func withView<Result>(_ record: Record, _ body: (RecordView) -> Result) -> Result
+    {
+        record.encoded().withUnsafeBytes { body(RecordView(start: $0.baseAddress!)) }
+    }
+
+    /// Returns the item of a `deltaBatch` that turns `base` into `record`.
+    private static func item(_ record: Record) -> [UInt8]? {
+        withView(base) { base in
+            let delta = record.value.withUnsafeBytes { RecordDelta($0, against: base) }
+            return (record.encoded() + [0, 0, 0, 0, 0]).withUnsafeBytes {
+                delta?.item(replacing: $0)
+            }
+        }
+    }
+
+    private static func rebuilt(_ item: [UInt8], from base: Record) -> [UInt8]? {
+        item.withUnsafeBytes { bytes in
+            var (reader, record) = (BatchItemReader(bytes), ByteWriter())
+            guard let item = DeltaBatchMessage.Item(from: &reader) else { return nil }
+            let isValid = withView(base) {
+                item.isBased(on: $0) && item.rebuild(from: $0, into: &record)
+            }
+            return isValid ? record.bytes : nil
+        }
     }
 
     @Test("a delta is applied only to the version and the bytes that it was computed from")
     func wrongBase() throws {
-        let version = Version(clock: HybridTimestamp(rawValue: 5 << 16), origin: 1)
-        let base = Record(key: Key("k"), version: version, value: Array(0..<200))
-        func withView<Result>(_ record: Record, _ body: (RecordView) -> Result) -> Result {
-            record.encoded().withUnsafeBytes { body(RecordView(start: $0.baseAddress!)) }
-        }
-        let message = try #require(withView(base) { WriteDeltaMessage($0, against: $0) })
-        var (newer, damaged) = (base, base)
-        newer.version = Version(clock: version.clock, origin: 2)
+        var (record, newer, damaged) = (Self.base, Self.base, Self.base)
+        record.value.insert(7, at: 90)
+        newer.version = Version(clock: newer.version.clock, origin: 2)
         damaged.value[9] = 0
-        #expect(withView(base, message.writeBody)?.starts(with: base.value) == true)
-        #expect(withView(newer, message.writeBody) == nil)
-        #expect(withView(damaged, message.writeBody) == nil)
+        let item = try #require(Self.item(record))
+        #expect(Self.rebuilt(item, from: Self.base) == record.encoded())
+        #expect(Self.rebuilt(item, from: newer) == nil)
+        #expect(Self.rebuilt(item, from: damaged) == nil)
+    }
+
+    @Test("a truncated or corrupt item never yields the record")
+    func malformed() throws {
+        var record = Self.base
+        record.value.insert(7, at: 90)
+        let item = try #require(Self.item(record))
+        for end in item.indices {
+            #expect(Self.rebuilt(Array(item[..<end]), from: Self.base) == nil)
+        }
+        // The caller looks up the base's key, and the admission is not part of the record.
+        for index in 3..<item.count - 5 {
+            var corrupt = item
+            corrupt[index] ^= 0x81
+            #expect(Self.rebuilt(corrupt, from: Self.base) != record.encoded(), "byte \(index)")
+        }
     }
 }

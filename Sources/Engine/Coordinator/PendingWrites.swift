@@ -56,11 +56,6 @@ struct PendingWrite {
     var reservedOn: [NodeID] = []
     /// The request, if the write rewrites a value with a new expiry.
     var expiryChange: ExpiryChange?
-    /// The key of a local record that the value probably resembles, and that the other replicas
-    /// have too.
-    var deltaBase: Key?
-    /// The replicas that were sent a delta, and may still ask for the complete record.
-    var deltaRecipients: [NodeID] = []
 }
 
 extension PendingWrite {
@@ -68,8 +63,8 @@ extension PendingWrite {
         reservedOn.contains(node) ? .reserved : admission
     }
 
-    /// Encodes the `write` message for a replica, with the record or the start of it.
-    func messageBody(_ admission: WriteAdmission, with record: [UInt8]) -> [UInt8] {
+    /// Encodes the `write` message for a replica.
+    func messageBody(_ admission: WriteAdmission) -> [UInt8] {
         var message = WriteMessage(expected: expected, ballot: ballot)
         message.admission = admission
         return message.encoded(with: record, replies: forwardedReplies)

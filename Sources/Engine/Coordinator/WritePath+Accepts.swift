@@ -22,7 +22,7 @@ extension WritePath {
                 purpose: request.purpose, deadline: context.operationDeadline,
                 startedAt: context.now.instant, ballot: record.version,
                 forwardedReplies: request.replies, admission: request.admission,
-                reservedOn: request.reservedOn, deltaBase: request.deltaBase),
+                reservedOn: request.reservedOn),
             &context, &replica)
     }
 
@@ -32,8 +32,7 @@ extension WritePath {
         _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
         guard request.level == .quorum, request.reservedOn.isEmpty,
-            request.replies.count <= Self.maxFastPathValueSize,
-            !mayBeSentAsDelta(request, context, replica)
+            request.replies.count <= Self.maxFastPathValueSize
         else { return false }
         let end = context.operationDeadline
         let hasBegun = request.record.withSource(in: replica.store) { source, hash in
@@ -41,6 +40,7 @@ extension WritePath {
                 begin(
                     source, hash, .none, until: end, usesFastReply: false,
                     accept: AcceptBatchMessage.Suffix(request.admission, replies: replies),
+                    delta: Self.delta(source.value, against: request.deltaBase, context, replica),
                     defersLocalWrite: request.isSingleRecord, &context)
             }
         }
@@ -51,15 +51,31 @@ extension WritePath {
         return true
     }
 
-    /// Whether the record has a base and is large enough for a `WriteDeltaMessage`, which only the
-    /// general path sends.
-    private func mayBeSentAsDelta(
-        _ request: AcceptRequest, _ context: borrowing NodeContext,
+    /// Returns the difference between a value and the local record under the key `base`, if that is
+    /// worth sending instead of the value (design decision 0091).
+    private static func delta(
+        _ value: UnsafeRawBufferPointer, against base: Key, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
-    ) -> Bool {
-        let size = request.record.value.count
-        return size >= context.limits.minDeltaSize && size / 2 > request.deltaBase.bytes.count
-            && replica.store.find(request.deltaBase)?.isTombstone == false
+    ) -> RecordDelta? {
+        guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
+            let base = replica.store.find(base)
+        else { return nil }
+        return RecordDelta(value, against: base)
+    }
+
+    /// Sends the complete record to a replica that lacked the base of its delta.
+    mutating func resend(
+        _ id: UInt64, to owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if let index = fastPath.index(of: id) { fallBack(index, &context) }
+        let isDue = generalPath.update(id) { write in
+            guard context.now.instant < write.deadline, write.coordinator.missing.contains(owner)
+            else { return false }
+            write.coordinator.recordRetransmission()
+            write.startedAt = nil
+            return true
+        }
+        if isDue == true { send(id, to: [owner], isFirst: false, &context, &replica) }
     }
 
     /// Stores a write in the local replica, if this node is an owner, before the others reply.

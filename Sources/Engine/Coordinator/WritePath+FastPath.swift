@@ -66,15 +66,16 @@ extension WritePath {
     /// - Parameters:
     ///   - source: The record to write. If its version is zero, one is assigned here.
     ///   - accept: Makes the write phase 2 of Paxos.
+    ///   - delta: The form in which the value of such a write is sent, if it is not sent in full.
     ///   - defersLocalWrite: If false, the caller stores the record in the local replica.
     mutating func begin(
         _ source: RecordWriter.Source, _ hash: KeyHash, _ request: RequestID, ttl: Duration? = nil,
         until end: Instant, usesFastReply: Bool, accept: AcceptBatchMessage.Suffix? = nil,
-        defersLocalWrite: Bool = true, _ context: inout NodeContext
+        delta: RecordDelta? = nil, defersLocalWrite: Bool = true, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard owners > 0, owners <= UInt16.bitWidth, context.configuration.limits.allowsFastPath,
-            source.value.count <= Self.maxFastPathValueSize,
+            source.value.count <= Self.maxFastPathValueSize || delta != nil,
             fastPath.count < context.configuration.limits.maxPendingOperations / 4,
             fastPath.bytes + generalPath.bytes < context.configuration.limits.maxPendingBytes / 2,
             context.configuration.plantedBug != .equalVersionDifferentBytes
@@ -108,11 +109,17 @@ extension WritePath {
         RecordWriter.write(source, at: start, withChecksum: false)
         accept?.write(at: start + source.size)
         let item = UnsafeRawBufferPointer(start: start, count: size)
-        let kind: PeerMessageKind = accept == nil ? .writeBatch : .acceptBatch
-        for rotation in 0..<others {
-            let owner = context.routes.owner(rotation, of: hash.partition)
-            guard !write.wasSkipped(owner.preference) else { continue }
-            context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
+        func send(_ kind: PeerMessageKind, _ item: UnsafeRawBufferPointer) {
+            for rotation in 0..<others {
+                let owner = context.routes.owner(rotation, of: hash.partition)
+                guard !write.wasSkipped(owner.preference) else { continue }
+                context.peers.all[owner.peer].outbox.add(context.header(of: kind), kind, id, item)
+            }
+        }
+        if let delta {
+            delta.item(replacing: item).withUnsafeBytes { send(.deltaBatch, $0) }
+        } else {
+            send(accept == nil ? .writeBatch : .acceptBatch, item)
         }
         return true
     }

@@ -154,17 +154,15 @@ struct WritePath: ~Copyable {
         guard let write = generalPath[id] else { return }
         let owners =
             write.withheldFrom.isEmpty ? owners : owners.filter { !write.withheldFrom.contains($0) }
-        var frames = WriteFrames(write, isFirst: isFirst, context, replica)
+        var body: (bytes: [UInt8], admission: WriteAdmission?) = ([], nil)
         var replies: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != context.id {
-            let (kind, body) = frames.frame(for: owner, context)
+            let admission = write.admission(on: owner)
+            if body.admission != admission { body = (write.messageBody(admission), admission) }
             // Skip a replica that is down: it gets a hint later, and its outbox would only fill up.
             let isSent =
                 !(isFirst && !context.isReachable(owner))
-                && context.send(kind, id, body, to: owner, deadline: write.deadline)
-            if kind == .writeDelta {
-                _ = generalPath.update(id) { $0.deltaRecipients.append(owner) }
-            }
+                && context.send(.write, id, body.bytes, to: owner, deadline: write.deadline)
             // A failed retransmission proves nothing, because an earlier copy may have arrived.
             if !isSent, isFirst { replies.append((owner, .unreachable)) }
         }

@@ -106,8 +106,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// A batch of forwarded atomic commands, and their replies.
     case forwardBatch = 115
     case forwardBatchReply = 116
-    /// A write whose value is a difference from an earlier record, and the request for all of it.
-    case writeDelta = 120
+    /// Accepts whose values are differences from earlier records, and the request for a full one.
+    case deltaBatch = 120
     case deltaBaseMissing = 121
 }
 
@@ -183,7 +183,7 @@ extension PeerMessageKind {
         case .acceptBatch: AcceptBatchMessage.self
         case .forwardBatch: ForwardBatchMessage.self
         case .forwardBatchReply: ForwardBatchReplyMessage.self
-        case .writeDelta: WriteDeltaMessage.self
+        case .deltaBatch: DeltaBatchMessage.self
         case .deltaBaseMissing: DeltaBaseMissingMessage.self
         }
     }
@@ -195,7 +195,7 @@ extension PeerMessageKind {
         case .writeBatch, .writeBatchReply, .versionBatch, .readBatch, .versionBatchReply,
             .readBatchReply:
             true
-        case .write, .writeDelta, .writeReply, .read, .readReply, .prepareBatch, .acceptBatch: true
+        case .write, .deltaBatch, .writeReply, .read, .readReply, .prepareBatch, .acceptBatch: true
         default: false
         }
     }

@@ -80,17 +80,57 @@ extension LocalReplica {
             let (id, hash, bytes) = batch.item(index, in: store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
             let suffix = AcceptBatchMessage.Suffix(after: record)
-            let reply =
-                context.admits(epoch: epoch, for: hash.partition)
-                ? accept(record, hash, suffix.admission, replies: suffix.replies, &context)
-                : .notOwner(epoch: context.epoch)
-            if case .accepted = reply {
-                outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
-            } else {
-                _ = context.send(WriteReplyMessage(reply), id, to: peer)
-            }
+            serveAccept(id, record, hash, suffix, from: (peer, epoch, outbox), &context)
         }
         return true
+    }
+
+    /// Merges a batch of accepts whose values are deltas. Returns false if the frame is malformed.
+    mutating func handleDeltaBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, epoch: UInt64,
+        _ context: inout NodeContext
+    ) -> Bool {
+        guard let peerIndex = context.peers.position(of: peer) else { return true }
+        let sender = (peer, epoch, context.peers.all[peerIndex].outbox)
+        var (reader, rebuilt) = (BatchItemReader(body), ByteWriter(capacity: 16 << 10))
+        while reader.remaining > 0 {
+            guard let id = reader.word(), let item = DeltaBatchMessage.Item(from: &reader) else {
+                return false
+            }
+            let hash = store.hash(
+                of: item.baseKey, partition: Slot(of: item.baseKey.bytes).partition)
+            guard let base = load(item.baseKey, hash, &context), item.isBased(on: base) else {
+                _ = context.send(DeltaBaseMissingMessage(), id, to: peer)
+                continue
+            }
+            guard item.rebuild(from: base, into: &rebuilt) else { return false }
+            let isValid = rebuilt.bytes.withUnsafeBytes { bytes in
+                guard let record = RecordView.validated(bytes, checkingCRC: false),
+                    record.size == bytes.count
+                else { return false }
+                serveAccept(id, record, store.hash(of: record), item.suffix, from: sender, &context)
+                return true
+            }
+            guard isValid else { return false }
+        }
+        return true
+    }
+
+    /// Merges one accept of a batch, and replies.
+    @inline(__always)
+    private mutating func serveAccept(
+        _ id: UInt64, _ record: RecordView, _ hash: KeyHash, _ suffix: AcceptBatchMessage.Suffix,
+        from sender: (id: NodeID, epoch: UInt64, outbox: Outbox), _ context: inout NodeContext
+    ) {
+        let reply =
+            context.admits(epoch: sender.epoch, for: hash.partition)
+            ? accept(record, hash, suffix.admission, replies: suffix.replies, &context)
+            : .notOwner(epoch: context.epoch)
+        if case .accepted = reply {
+            sender.outbox.add(context.header(of: .writeBatchReply), .writeBatchReply, id)
+        } else {
+            _ = context.send(WriteReplyMessage(reply), id, to: sender.id)
+        }
     }
 
     /// Handles Paxos phase 2 for a record whose version is its ballot.

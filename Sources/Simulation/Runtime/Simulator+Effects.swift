@@ -156,7 +156,7 @@ extension Simulator {
                 return
             }
             switch PeerMessageKind(rawValue: header.kind) {
-            case .writeDelta: count("write sent as a delta")
+            case .deltaBatch: count("write sent as a delta")
             case .deltaBaseMissing: count("delta without its base")
             default: break
             }
@@ -168,7 +168,7 @@ extension Simulator {
     private func isWrite(_ frame: [UInt8]) -> Bool {
         frame.withUnsafeBytes { bytes in
             guard case .frame(let header, _, _) = FrameDecoder().decode(bytes) else { return false }
-            return [PeerMessageKind.write, .writeDelta, .writeBatch, .acceptBatch].contains(
+            return [PeerMessageKind.write, .deltaBatch, .writeBatch, .acceptBatch].contains(
                 PeerMessageKind(rawValue: header.kind))
         }
     }
