@@ -7,7 +7,7 @@ import Testing
 @Suite("Completion batches", .timeLimit(.minutes(1)))
 struct CompletionBatchTests {
     private let submissions: Mailbox<PendingCall>
-    private let deadline = Instant.start + CompletionBatch.timeout
+    private let deadline = Instant.start + CompletionBatch.maxDelay
 
     init() throws {
         submissions = try ClientEventLoop(ClientConfiguration(seeds: [])).submissions
@@ -63,7 +63,7 @@ struct CompletionBatchTests {
         #expect(try drainIfWoken() == 3)
         submit(1)
         #expect(try drainIfWoken() == 1)
-        batches.expire(at: .start)
+        batches.update(at: .start)
         #expect(batches.nextDeadline == .distantFuture)
     }
 
@@ -102,15 +102,31 @@ struct CompletionBatchTests {
         #expect(try drainIfWoken() == 1)
     }
 
-    @Test("a blocked thread pool delays replies and calls once, and is bypassed until it recovers")
+    @Test("a busy thread pool delays replies and calls for a limited time, and keeps batching")
+    func busy() async throws {
+        var batches = CompletionBatches()
+        let calls = [Self.call(), Self.call()]
+        _ = complete(calls, in: &batches)
+        for deadline in [deadline, deadline + CompletionBatch.maxDelay] {
+            submit(2)
+            #expect(try drainIfWoken() == nil)
+            #expect(batches.nextDeadline == deadline)
+            batches.update(at: deadline)
+            for call in calls { #expect(await wasCompleted(call)) }
+            #expect(try drainIfWoken() == 2)
+        }
+    }
+
+    @Test("a blocked thread pool is bypassed until it recovers")
     func blocked() async throws {
         var batches = CompletionBatches()
         let calls = [Self.call(), Self.call()]
         let blocked = complete(calls, in: &batches)
-        submit(1)
-        #expect(batches.nextDeadline == deadline)
-        batches.expire(at: deadline)
+        batches.update(at: .start + CompletionBatch.stallTimeout)
         for call in calls { #expect(await wasCompleted(call)) }
+        #expect(batches.nextDeadline == .distantFuture)
+        _ = try drainIfWoken()
+        submit(1)
         #expect(try drainIfWoken() == 1)
 
         let later = [Self.call(), Self.call()]
@@ -119,7 +135,7 @@ struct CompletionBatchTests {
         for call in later { #expect(await wasCompleted(call)) }
 
         await blocked?.run()
-        batches.expire(at: deadline)
+        batches.update(at: deadline)
         submit(1)
         #expect(try drainIfWoken() == 1)
         _ = try begin(in: &batches)

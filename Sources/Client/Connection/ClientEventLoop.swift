@@ -146,7 +146,7 @@ final class ClientEventLoop: @unchecked Sendable {
     }
 
     private func resumeCompleted() {
-        completionBatches.expire(at: now)
+        completionBatches.update(at: now)
         guard let batch = completionBatches.resume(&completed, submissions, at: now) else { return }
         Task.detached { await batch.run() }
     }
@@ -238,7 +238,7 @@ final class ClientEventLoop: @unchecked Sendable {
         // Fail the calls that the last output flush before shutdown left waiting to be rerouted.
         for call in backlog { finish(call, failure) }
         links = [:]
-        completionBatches.expire(at: .distantFuture)
+        completionBatches.abandonAll()
         completed.resumeCallers()
         completed = []
     }

@@ -19,13 +19,17 @@ final class CompletionBatch: Sendable {
     /// The number of waiting calls that are sent without waiting for more. Larger batches save
     /// little, and leave the nodes idle while the callers run.
     static let maxDeferredCalls = 32
-    /// How long the event loop waits for `run`, which a busy thread pool can delay indefinitely.
-    static let timeout = Duration.milliseconds(2)
+    /// The longest time for which a reply or a call waits for `run`.
+    static let maxDelay = Duration.milliseconds(2)
+    /// The time without `run` after which the thread pool counts as blocked. A pool that is only
+    /// busy must keep its batches, or the calls that are sent alone would make it busier.
+    static let stallTimeout = Duration.milliseconds(50)
 
-    let deadline: Instant
+    fileprivate let createdAt: Instant
     private let completions: [Completion]
     private let submissions: Mailbox<PendingCall>
     private let isDeferring = Atomic(true)
+    private let didResume = Atomic(false)
     private let didRun = Atomic(false)
 
     fileprivate init(
@@ -33,7 +37,7 @@ final class CompletionBatch: Sendable {
     ) {
         self.completions = completions
         self.submissions = submissions
-        deadline = now + Self.timeout
+        createdAt = now
         submissions.deferWakeups()
     }
 
@@ -42,40 +46,50 @@ final class CompletionBatch: Sendable {
     /// Resumes the callers and ends the deferral once the thread pool has started all of them.
     /// This adds no idle time: the yield returns as soon as a thread has nothing earlier to run.
     func run() async {
-        completions.resumeCallers()
+        resumeCallers()
         await Task.yield()
         endDeferral()
         didRun.store(true, ordering: .releasing)
     }
 
-    /// Does the work of `run` at once, on the event loop's thread.
-    fileprivate func expire() {
-        completions.resumeCallers()
-        endDeferral()
+    /// Resumes the callers and has the waiting calls sent, without ending the deferral.
+    fileprivate func expedite() {
+        resumeCallers()
+        submissions.wakeup.signal()
     }
 
-    private func endDeferral() {
+    private func resumeCallers() {
+        guard !didResume.load(ordering: .acquiring) else { return }
+        completions.resumeCallers()
+        didResume.store(true, ordering: .releasing)
+    }
+
+    fileprivate func endDeferral() {
         if isDeferring.exchange(false, ordering: .relaxed) { submissions.endDeferral() }
     }
 }
 
 /// The completion batches that wait for the thread pool: at most those of the last
-/// `CompletionBatch.timeout`. Accessed only by the dispatcher thread.
+/// `CompletionBatch.stallTimeout`. Accessed only by the dispatcher thread.
 struct CompletionBatches {
-    /// The batches that have not expired, oldest first.
+    /// The batches that have not run, oldest first.
     private var waiting: [CompletionBatch] = []
-    /// The last batch that expired. The thread pool is bypassed until it has run that batch.
-    private var overdue: CompletionBatch?
+    private var expeditedAt = Instant.start
+    /// The last batch that was abandoned. The thread pool is bypassed until it has run that batch.
+    private var abandoned: CompletionBatch?
 
-    /// The time at which `expire` must next be called.
-    var nextDeadline: Instant { waiting.first?.deadline ?? .distantFuture }
+    /// The time at which `update` must next be called.
+    var nextDeadline: Instant {
+        waiting.first.map { max($0.createdAt, expeditedAt) + CompletionBatch.maxDelay }
+            ?? .distantFuture
+    }
 
     /// Empties `completed`, and either resumes the callers or returns a batch for a task to run.
     mutating func resume(
         _ completed: inout [Completion], _ submissions: Mailbox<PendingCall>, at now: Instant
     ) -> CompletionBatch? {
         defer { completed.removeAll(keepingCapacity: true) }
-        guard completed.count > 1, overdue == nil else {
+        guard completed.count > 1, abandoned == nil else {
             completed.resumeCallers()
             return nil
         }
@@ -84,13 +98,23 @@ struct CompletionBatches {
         return batch
     }
 
-    /// Forgets the batches that have run, and finishes those whose deadline has passed.
-    mutating func expire(at now: Instant) {
-        if overdue?.hasRun == true { overdue = nil }
+    /// Forgets the batches that have run, and does the work of the others if they are late.
+    mutating func update(at now: Instant) {
+        if abandoned?.hasRun == true { abandoned = nil }
         waiting.removeAll { $0.hasRun }
-        while let batch = waiting.first, batch.deadline <= now {
-            batch.expire()
-            overdue = waiting.removeFirst()
+        guard let oldest = waiting.first, nextDeadline <= now else { return }
+        guard now < oldest.createdAt + CompletionBatch.stallTimeout else { return abandonAll() }
+        expeditedAt = now
+        for batch in waiting { batch.expedite() }
+    }
+
+    /// Resumes all callers and ends all deferrals, without waiting for the thread pool.
+    mutating func abandonAll() {
+        for batch in waiting {
+            batch.expedite()
+            batch.endDeferral()
+            abandoned = batch
         }
+        waiting = []
     }
 }
