@@ -16,6 +16,9 @@ package struct TransactionContext: Sendable {
     /// before, so that WATCH notices the write.
     package internal(set) var overwrittenKeys: Set<Key> = []
     package private(set) var missingInput: MissingInput?
+    /// The chunks among `values` by collection and name, and the names of those that do not exist.
+    private var chunks: [Key: [[UInt8]: [UInt8]]] = [:]
+    private var absentChunks: [Key: Set<[UInt8]>] = [:]
     /// The missing chunks of the commands that a block has skipped.
     private var deferredChunks: Set<Key> = []
     /// The Pub/Sub messages to publish after the transaction commits.
@@ -46,12 +49,18 @@ package struct TransactionContext: Sendable {
         self.database = database
         self.isReadOnly = isReadOnly
         self.context = context
+        for (key, value) in values where InternalKey.contains(key.bytes) {
+            indexIfChunk(key, value)
+        }
     }
 
     /// Supplies provisional values for missing keys, so that a script can continue and discover
     /// which other keys it needs.
     package mutating func assume(_ guesses: [StoredValue?], for keys: [Key]) {
-        for (key, guess) in zip(keys, guesses) { values[key] = .some(guess) }
+        for (key, guess) in zip(keys, guesses) {
+            values[key] = .some(guess)
+            indexIfChunk(key, guess)
+        }
         missingInput = nil
     }
 
@@ -289,18 +298,21 @@ package struct TransactionContext: Sendable {
     private func loadedChunks(
         of value: StoredValue?, _ key: Key
     ) throws(CommandFailure) -> [[UInt8]: [UInt8]] {
-        var loadedChunks: [[UInt8]: [UInt8]] = [:]
-        // Chunks are loaded as keys of their own, so if the collection is the only loaded key, none
-        // of its chunks is loaded.
-        guard values.count > 1 else { return loadedChunks }
-        for name in value?.chunkNames ?? [] {
-            guard let chunk = values[InternalKey.chunk(name, of: key)] else { continue }
-            guard let chunk else {
-                throw CommandFailure(text: "ERR a chunk of the collection is missing")
-            }
-            loadedChunks[name] = chunk.bytes
+        guard let value, value.contentType.isChunked else { return [:] }
+        if let absent = absentChunks[key], !absent.isDisjoint(with: value.chunkNames) {
+            throw CommandFailure(text: "ERR a chunk of the collection is missing")
         }
-        return loadedChunks
+        return chunks[key] ?? [:]
+    }
+
+    /// Files a value under its collection if it is a chunk.
+    private mutating func indexIfChunk(_ key: Key, _ value: StoredValue?) {
+        guard let (collection, name) = InternalKey.parseChunk(key.bytes) else { return }
+        if let value {
+            chunks[collection, default: [:]][name] = value.bytes
+        } else {
+            absentChunks[collection, default: []].insert(name)
+        }
     }
 
     /// Returns a chunked collection as one parsed value.

@@ -50,9 +50,15 @@ extension AtomicCommand {
     ) -> CommandReply {
         guard let engine = context.scriptEngine else { return .error(ScriptError.needsTransaction) }
         var transaction = TransactionContext([key: value], commandContext)
+        var chunkBytes = 0
         let reply = engine.run(
             arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &transaction
-        ) { replica.localChunks($0, &context) }
+        ) { keys in
+            // A transaction keeps its locks for as long as it needs to read many chunks.
+            for key in keys { chunkBytes += replica.valueLength(of: key, Partition(of: key)) }
+            return chunkBytes > CommandQueue.largeRoundSize
+                ? nil : replica.localChunks(keys, &context)
+        }
         // A script that itself returns this error is rerun too, so it must not write here.
         let declined = CommandReply.error(ScriptError.needsTransaction)
         guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined

@@ -18,8 +18,8 @@ struct PendingCommand {
         /// Reads the key's current version for WATCH.
         case watch
         /// Runs an atomic command on the key at argument index `key`. A script that turns out to
-        /// access other keys is rerun as the `fallback` transaction.
-        case atomic(AtomicCommand, key: Int, fallback: Transaction? = nil)
+        /// access other keys is rerun as a transaction.
+        case atomic(AtomicCommand, key: Int)
         /// Runs a transaction over several keys.
         case transaction(Transaction)
         /// Scans the keyspace of the cluster.

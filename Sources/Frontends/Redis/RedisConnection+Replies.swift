@@ -27,6 +27,7 @@ extension RedisConnection {
             keyCollectors[number] = nil
         default: break
         }
+        if continueScript(response, number, node: &node) { return }
         if !transactions.isEmpty {
             if continueTransaction(response, number, node: &node) { return }
             if finishExec(response, number, node: &node, output: &output) { return }

@@ -87,13 +87,10 @@ extension RedisConnection {
                 queue.append(pendingCommand.format, state.version)
                 node.run(transaction, id)
             default:
-                if case .atomic(_, _, let transaction?) = pendingCommand.requestKind {
-                    transactions[id.number] = transaction
-                    singleKeyScript = id.number
-                }
                 var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
                 if case .atomic(let key, let command) = request {
                     size = max(size, node.expectedReplySize(of: command, on: key))
+                    if command.isScript { singleKeyScript = (id.number, key, command) }
                 }
                 queue.append(
                     pendingCommand.format, state.version,
@@ -121,7 +118,7 @@ extension RedisConnection {
         _ node: borrowing Node
     ) -> (Request, Int) {
         switch requestKind {
-        case .atomic(let atomicCommand, let position, _):
+        case .atomic(let atomicCommand, let position):
             return atomicRequest(atomicCommand, on: arguments[position], node)
         case .watch: return atomicRequest(.watch, on: arguments[index + 1], node)
         case .set(let options):
@@ -241,14 +238,26 @@ extension RedisConnection {
         requestPage(for: collector, from: 0, RequestID(session: id, number: number), &node)
     }
 
-    /// Resubmits request `number` if its response asks for it, as when a single-key script accesses
-    /// other keys and must run as a transaction. Returns false if the response is final.
+    /// Resubmits request `number` as a transaction if it is a single-key script that its proposer
+    /// has declined. Returns false if the response is final.
+    func continueScript(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
+        guard singleKeyScript?.number == number, let (_, key, command) = singleKeyScript.take(),
+            case .atomic(.error(ScriptError.needsTransaction), _) = response
+        else { return false }
+        let arguments = Array(command.arguments[2...])
+        let script = Transaction(
+            .script(command.arguments[1], keys: [key.bytes], arguments: arguments))
+        transactions[number] = script
+        node.run(script, RequestID(session: id, number: number))
+        return true
+    }
+
+    /// Resubmits the transaction of request `number` if its response asks for it. Returns false if
+    /// the response is final.
     func continueTransaction(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
         guard var transaction = transactions[number] else { return false }
         let request = RequestID(session: id, number: number)
         switch response {
-        case .atomic(.error(ScriptError.needsTransaction), _) where number == singleKeyScript:
-            singleKeyScript = nil
         // FLUSHDB either needs another round of deletions, or has found that no other database has
         // keys and can use FLUSHALL. A script can return the same replies, which then mean nothing.
         case .atomic(TransactionContext.moreKeysReply, _) where transaction.isFlushRound:

@@ -51,9 +51,8 @@ package final class RedisConnection {
     var lastPublish: UInt64?
     /// Scripts and transactions in flight, by request number.
     @exclusivity(unchecked) var transactions: [UInt64: Transaction] = [:]
-    /// The request number of the latest script that was sent as a single-key atomic command, until
-    /// it is rerun as a transaction.
-    var singleKeyScript: UInt64?
+    /// The script that is in flight as an atomic command, if any.
+    @exclusivity(unchecked) var singleKeyScript: (number: UInt64, key: Key, command: AtomicCommand)?
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
     @exclusivity(unchecked) var prefixedCommand = PrefixedCommand()

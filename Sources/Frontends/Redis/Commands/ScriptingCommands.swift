@@ -54,19 +54,19 @@ enum ScriptingCommands {
             let message = error(forCall: arguments.map { Array($0) })
             return client.reply(&output) { $0.appendError(message) }
         }
-        let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
-        let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
-        var transaction = Transaction(.script(text, keys: names, arguments: values))
-        transaction.database = client.state.database
         let isReadOnly = readOnly || forbidsWrites(text)
-        transaction.isReadOnly = isReadOnly
-        var requestKind = PendingCommand.RequestKind.transaction(transaction)
+        let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
+        let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
+        let requestKind: PendingCommand.RequestKind
         // An atomic command may run on another node, which does not know the caller's rights.
         if keys == 1, client.state.database == 0, !isReadOnly,
             client.caller.permissions.isUnrestricted, Key.isValid(names[0])
         {
-            let atomicCommand = AtomicCommand([evalName, text] + values)
-            requestKind = .atomic(atomicCommand, key: 3, fallback: transaction)
+            requestKind = .atomic(AtomicCommand([evalName, text] + values), key: 3)
+        } else {
+            var transaction = Transaction(.script(text, keys: names, arguments: values))
+            (transaction.database, transaction.isReadOnly) = (client.state.database, isReadOnly)
+            requestKind = .transaction(transaction)
         }
         // The keys that a script accesses are known only once it runs, so no other command of this
         // client may overlap with it.
