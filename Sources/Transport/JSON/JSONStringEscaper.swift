@@ -33,9 +33,13 @@ struct JSONStringEscaper {
     @inline(__always)
     private mutating func escapeBlock(to output: inout UnsafeMutablePointer<UInt8>) -> Bool {
         let block = text.loadUnaligned(fromByteOffset: index, as: SIMD16<Int8>.self)
-        let others = unsafeBitCast(block .< 0x20, to: SIMD2<UInt64>.self)
+        // A comparison with a scalar would be compiled to a loop over the lanes.
+        let space = SIMD16<Int8>(repeating: 0x20)
+        let (quote, backslash) = (SIMD16<Int8>(repeating: 0x22), SIMD16<Int8>(repeating: 0x5c))
+        let others = unsafeBitCast(block .< space, to: SIMD2<UInt64>.self)
         guard others.x | others.y == 0 else { return false }
-        let quotes = unsafeBitCast((block .== 0x22) .| (block .== 0x5c), to: SIMD2<UInt64>.self)
+        let isQuoted = (block .== quote) .| (block .== backslash)
+        let quotes = unsafeBitCast(isQuoted, to: SIMD2<UInt64>.self)
         let words = unsafeBitCast(block, to: SIMD2<UInt64>.self)
         if quotes.x | quotes.y == 0 {
             UnsafeMutableRawPointer(output).storeBytes(of: block, as: SIMD16<Int8>.self)
