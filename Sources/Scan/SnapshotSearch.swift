@@ -150,10 +150,11 @@ package struct SnapshotSearch {
     private mutating func add(_ hit: DocumentHit?, to batch: inout Batch) {
         guard let hit, !scanner.matcher.isStopped else { return }
         batch.hits.append(hit)
-        countLastHit(of: batch)
+        countLastHit(of: &batch)
     }
 
-    private mutating func countLastHit(of batch: borrowing Batch) {
+    private mutating func countLastHit(of batch: inout Batch) {
+        batch.hits.anticipate(maxBytes: Self.batchBytes, maxHits: batch.maxHits)
         matchingLines += batch.hits.entries[batch.hits.count - 1].totals.matchingLines
         documents += 1
     }
@@ -194,7 +195,7 @@ package struct SnapshotSearch {
         } else if wasScanned, scanner.matcher.needsOnlyLineCount(record.value) {
             batch.hits.append(
                 key: record.key, version: record.version, matchingLines: match.lineCount)
-            countLastHit(of: batch)
+            countLastHit(of: &batch)
         } else {
             search(record, into: &batch)
         }
@@ -215,6 +216,6 @@ package struct SnapshotSearch {
         let isHit = scanner.matcher.search(
             record.value.bytes, key: record.key, version: record.version, after: task.position,
             hasPassedFilter: true, into: &batch.hits)
-        if isHit { countLastHit(of: batch) }
+        if isHit { countLastHit(of: &batch) }
     }
 }

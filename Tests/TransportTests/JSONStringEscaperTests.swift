@@ -36,6 +36,24 @@ struct JSONStringEscaperTests {
     }
 
     @Test(
+        "match ranges are written as pairs",
+        arguments: zip(
+            [[], [0..<0], [9..<10, 99..<100, 999..<1000]] as [[Range<Int>]],
+            ["[]", "[[0,0]]", "[[9,10],[99,100],[999,1000]]"]))
+    func ranges(_ matches: [Range<Int>], _ expected: String) {
+        let text = [UInt8](repeating: 97, count: 1000)
+        let line = DocumentHit.Line(
+            number: 1, offset: 0, text: text, isMatch: true, matches: matches)
+        var buffer = IOBuffer()
+        HitLineCodec.encode([line]).withUnsafeBytes { block in
+            var reader = HitLineReader(block)
+            while let line = reader.next() { buffer.append(json: line.matches) }
+        }
+        let written = String(decoding: buffer.bytes, as: UTF8.self)
+        #expect(written == expected)
+    }
+
+    @Test(
         "invalid UTF-8 appends nothing",
         arguments: [[0xff], [0xc2], [0xe2, 0x80], [0x85], [0xed, 0xa0, 0x80]] as [[UInt8]])
     func invalid(_ bytes: [UInt8]) {

@@ -20,12 +20,13 @@
 
         @inline(__always)
         package mutating func next() -> Range<Int>? {
-            guard remaining > 0, let gap = reader.read(), gap <= textLength - end,
-                let size = reader.read(), size <= textLength - end - gap
+            // `end` never exceeds `textLength`, so nothing here can overflow.
+            guard remaining > 0, let gap = reader.read(), gap <= textLength &- end,
+                let size = reader.read(), size <= textLength &- end &- gap
             else { return nil }
-            remaining -= 1
-            end += gap + size
-            return end - size..<end
+            remaining &-= 1
+            end &+= gap &+ size
+            return end &- size..<end
         }
     }
 
@@ -59,24 +60,25 @@
 
 /// A bounds-checked cursor over LEB128 varints and raw bytes, which must outlive it.
 @safe struct VarintReader {
-    private let bytes: UnsafeRawBufferPointer
-    private var index = 0
+    private var next: UnsafePointer<UInt8>?
+    private(set) var remaining: Int
 
-    init(_ bytes: UnsafeRawBufferPointer) { unsafe self.bytes = bytes }
-
-    var remaining: Int { unsafe bytes.count - index }
+    init(_ bytes: UnsafeRawBufferPointer) {
+        unsafe next = bytes.baseAddress?.assumingMemoryBound(to: UInt8.self)
+        remaining = bytes.count
+    }
 
     /// Reads a varint. Returns nil unless the encoding is the shortest possible and fits in 63
     /// bits.
     @inline(__always)
     mutating func read() -> Int? {
-        var (number, shift) = (0, 0)
-        while remaining > 0, shift < 63 {
-            let byte = unsafe bytes[index]
-            index += 1
+        guard let first = readByte() else { return nil }
+        if first < 0x80 { return Int(first) }
+        var (number, shift) = (Int(first & 0x7f), 7)
+        while shift < 63, let byte = readByte() {
             number |= Int(byte & 0x7f) &<< shift
-            if byte < 0x80 { return byte == 0 && shift > 0 ? nil : number }
-            shift += 7
+            if byte < 0x80 { return byte == 0 ? nil : number }
+            shift &+= 7
         }
         return nil
     }
@@ -84,7 +86,19 @@
     @inline(__always)
     mutating func read(count: Int) -> UnsafeRawBufferPointer? {
         guard count <= remaining else { return nil }
-        index += count
-        return unsafe UnsafeRawBufferPointer(rebasing: bytes[index - count..<index])
+        let bytes = unsafe UnsafeRawBufferPointer(start: next, count: count)
+        unsafe next = next?.advanced(by: count)
+        remaining -= count
+        return unsafe bytes
+    }
+
+    @inline(__always)
+    private mutating func readByte() -> UInt8? {
+        guard remaining > 0 else { return nil }
+        // Only an empty buffer has no address.
+        let address = unsafe next.unsafelyUnwrapped
+        unsafe next = address + 1
+        remaining &-= 1
+        return unsafe address.pointee
     }
 }

@@ -87,9 +87,13 @@ package struct HitList: Hashable, Sendable {
         Swift.max(size, bytes.count) >= maxBytes || count >= maxHits
     }
 
-    package mutating func reserveCapacity(hits: Int, bytes byteCount: Int) {
+    /// Reserves space for a full batch once there are enough hits to estimate its size. Call it
+    /// after each hit, so that a large batch is not copied again and again as it grows.
+    package mutating func anticipate(maxBytes: Int, maxHits: Int) {
+        guard count == 32 else { return }
+        let hits = Swift.min(maxHits, maxBytes / (size / count) + 1)
         entries.reserveCapacity(hits)
-        bytes.reserveCapacity(byteCount)
+        bytes.reserveCapacity(Swift.min(2 * maxBytes, (hits + hits / 8) * (bytes.count / count)))
     }
 
     /// Appends a hit whose lines are a block of `HitLineCodec`. Returns false, and appends nothing,

@@ -181,6 +181,7 @@ struct CoordinatedGrep {
         {
             if let line = admitLast(of: &hits) {
                 lastLine = line
+                hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
             } else {
                 hits.removeLast()
                 endPage()

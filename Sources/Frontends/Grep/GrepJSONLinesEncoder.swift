@@ -89,18 +89,9 @@ struct GrepJSONLinesEncoder {
         buffer.append(#","offset":"#)
         buffer.append(decimal: Int64(line.offset))
         append(line.text, as: #","text":""#, orBase64: #","bytes":""#, to: &buffer)
-        buffer.append(#","matches":["#)
-        var isFirst = true
-        for match in line.matches {
-            if !isFirst { buffer.append(UInt8(ascii: ",")) }
-            isFirst = false
-            buffer.append(UInt8(ascii: "["))
-            buffer.append(decimal: Int64(match.lowerBound))
-            buffer.append(UInt8(ascii: ","))
-            buffer.append(decimal: Int64(match.upperBound))
-            buffer.append(UInt8(ascii: "]"))
-        }
-        buffer.append("]}\n")
+        buffer.append(#","matches":"#)
+        buffer.append(json: line.matches)
+        buffer.append("}\n")
     }
 
     private static func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {

@@ -6,12 +6,26 @@ func writeDecimal(_ number: Int64, at start: UnsafeMutablePointer<UInt8>) -> Int
     return 1 + writeDigits(magnitude, at: start + 1)
 }
 
-private func writeDigits(_ number: UInt64, at start: UnsafeMutablePointer<UInt8>) -> Int {
-    let zero = UInt8(ascii: "0")
+/// Writes the digits of `number` and returns how many there are. Short numbers need no loop.
+@inline(__always)
+func writeDigits(_ number: UInt64, at start: UnsafeMutablePointer<UInt8>) -> Int {
+    func digit(_ value: UInt32) -> UInt8 { UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: value) }
+    let short = UInt32(truncatingIfNeeded: number)
     if number < 10 {
-        start[0] = zero + UInt8(truncatingIfNeeded: number)
+        start[0] = digit(short)
         return 1
     }
+    if number < 100 {
+        (start[0], start[1]) = (digit(short / 10), digit(short % 10))
+        return 2
+    }
+    guard number < 1000 else { return writeManyDigits(number, at: start) }
+    (start[0], start[1], start[2]) = (digit(short / 100), digit(short / 10 % 10), digit(short % 10))
+    return 3
+}
+
+private func writeManyDigits(_ number: UInt64, at start: UnsafeMutablePointer<UInt8>) -> Int {
+    let zero = UInt8(ascii: "0")
     let length = digitCount(number)
     var rest = number
     var index = length
