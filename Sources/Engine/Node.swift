@@ -282,8 +282,10 @@ package struct Node: ~Copyable {
         case .message(let message, let envelope): message.deliver(envelope, to: &self)
         case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
         case .read(let request): reads.read(request, &context, &replica)
-        case .localCopyConfirmed(let key):
-            atomicCommands.confirmLocalCopy(of: key, &context, &replica)
+        case .localCopyConfirmed(let queue):
+            atomicCommands.confirmLocalCopy(of: queue, &context, &replica)
+        case .roundAccepted(let queue):
+            atomicCommands.finishAcceptedRound(of: queue, &context, &replica)
         case .accept(let request): writes.write(request, &context, &replica)
         case .write(let write): writes.write(write, &context, &replica)
         case .mutate(let mutation, let level, let purpose, let deadline):

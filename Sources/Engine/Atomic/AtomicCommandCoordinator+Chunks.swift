@@ -126,6 +126,7 @@ extension AtomicCommandCoordinator {
         _ value: StoredValue?, replacing old: StoredValue?, on key: Key, under ballot: Version,
         _ context: inout NodeContext
     ) {
+        guard let queue = queues[key] else { return }
         let split = context.split(value, of: key, under: ballot)
         let mainRecord = Record(key, split?.value ?? value, ballot)
         let dropped = mainRecord.chunksDropped(from: old)
@@ -138,7 +139,7 @@ extension AtomicCommandCoordinator {
         let admission = queues[key]?.round?.admission ?? .ordinary
         guard !records.isEmpty else {
             return context.write(
-                mainRecord, for: .atomic(key), isSingleRecord: true,
+                mainRecord, for: .atomic(queue), isSingleRecord: true,
                 replies: queues[key]?.round?.forwardedReplies ?? [], admission: admission)
         }
         queues[key]?.round?.chunks.mainRecord = mainRecord
@@ -170,7 +171,8 @@ extension AtomicCommandCoordinator {
                 next, for: .chunk(next.key, ballot), admission: admission, base: base)
         }
         queues[collection]?.round?.chunks.outstanding -= 1
-        guard let round = queues[collection]?.round, round.chunks.outstanding == 0,
+        guard let queue = queues[collection], let round = queue.round,
+            round.chunks.outstanding == 0,
             let record = round.chunks.mainRecord
         else { return }
         if let failure = round.chunks.failure {
@@ -180,7 +182,7 @@ extension AtomicCommandCoordinator {
             return finishRound(collection, .failure(failure), &context, &replica)
         }
         context.write(
-            record, for: .atomic(collection), isSingleRecord: true, replies: round.forwardedReplies,
+            record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
             admission: round.admission)
     }
 
@@ -226,7 +228,7 @@ extension NodeContext {
             + [Record(key, split?.value ?? value, ballot)]
     }
 
-    fileprivate func split(_ value: StoredValue?, of key: Key, under ballot: Version)
+    func split(_ value: StoredValue?, of key: Key, under ballot: Version)
         -> ChunkedList.ChunkedWrite?
     {
         value.flatMap {

@@ -7,30 +7,60 @@ import GrepvineStorage
 /// The proposer applies them to its own copy before phase 1, which shows whether the round needs a
 /// promise. If phase 1 returns the same version, that result stands and the commands run only once.
 extension AtomicCommandCoordinator {
-    /// Predicts from the local copy whether the batch will change the key, and so needs a promise.
-    /// A wrong prediction costs one round trip.
-    mutating func predictsWrite(
-        _ queue: CommandQueue, _ round: CommandQueue.Round, _ context: inout NodeContext,
+    /// Sets the local copy of a new round, and gives the round a ballot unless the copy shows that
+    /// the commands change nothing. A wrong prediction costs one round trip.
+    mutating func plan(
+        _ round: CommandQueue.Round, of queue: CommandQueue, _ context: inout NodeContext,
         _ replica: inout LocalReplica
-    ) -> Bool {
+    ) {
         let mayWrite = round.batch.contains(where: \.command.mayWrite)
         guard mayKeepLocalCopy(for: queue, context, replica),
-            let copy = replica.localCopy(of: queue.key, queue.hash, &context)
-        else { return mayWrite }
-        round.localCopy = copy
-        defer { localCopyBytes += round.localCopyBytes }
-        if case .value(let record) = copy { round.localCopyBytes = record.value.count }
-        guard mayWrite else { return false }
-        guard round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize else {
-            return true
+            let stored = replica.localCopy(of: queue.key, queue.hash, &context)
+        else { return assignBallot(to: round, if: mayWrite || queue.needsPromise, &context) }
+        var copy = CommandQueue.LocalCopy(stored)
+        if case .value(let record) = stored { copy.size = record.value.count }
+        if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
+            let result = evaluate(round, on: queue.key, stored, &context, &replica)
+            let needsRewrite =
+                result.after?.missingChunks.isEmpty == false
+                || round.batch.contains(where: \.command.isNoOp)
+            assignBallot(
+                to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, &context)
+            // A short command such as SETRANGE can have a large result.
+            copy.size += (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
+            for reply in round.replies { copy.size += reply.footprint }
+            if needsRewrite || round.replies.count < round.batch.count {
+                copy.result = .open(stored, result)
+            } else if result.hasChanged {
+                let write = singleWrite(of: result, in: round, of: queue, context)
+                copy.result = write.map { .write($0) } ?? .open(stored, result)
+            }
+        } else {
+            assignBallot(to: round, if: mayWrite || queue.needsPromise, &context)
+            copy.result = .open(stored, nil)
         }
-        let result = evaluate(round, on: queue.key, copy, &context, &replica)
-        // A short command such as SETRANGE can have a large result.
-        let size = (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
-        round.localCopyBytes += round.replies.reduce(size) { $0 + $1.footprint }
-        round.evaluation = result
-        return result.hasChanged || result.after?.missingChunks.isEmpty == false
-            || round.batch.contains(where: \.command.isNoOp)
+        localCopyBytes += copy.size
+        round.localCopy = copy
+    }
+
+    private func assignBallot(
+        to round: CommandQueue.Round, if isNeeded: Bool, _ context: inout NodeContext
+    ) {
+        if isNeeded { round.ballot = context.clock.nextBallot(at: context.now.wall) }
+    }
+
+    /// Returns phase 2 of a round that neither drops nor adds chunks; nil for any other round.
+    private func singleWrite(
+        of result: CommandQueue.Evaluation, in round: CommandQueue.Round, of queue: CommandQueue,
+        _ context: borrowing NodeContext
+    ) -> AcceptRequest? {
+        guard let ballot = round.ballot, result.before?.contentType.isChunked != true,
+            context.split(result.after, of: queue.key, under: ballot) == nil
+        else { return nil }
+        return AcceptRequest(
+            Record(queue.key, result.after, ballot), for: .atomic(queue), isSingleRecord: true,
+            replies: round.forwardedReplies,
+            admission: WriteAdmission(of: round.batch, from: result.before, to: result.after))
     }
 
     /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
@@ -46,19 +76,10 @@ extension AtomicCommandCoordinator {
             }
     }
 
-    /// Discards the round's local copy. Returns the result of the commands on it, if phase 1 has
-    /// returned the same record.
-    mutating func takeEvaluation(
-        of round: CommandQueue.Round, matching outcome: ReadCoordinator.Outcome
-    ) -> CommandQueue.Evaluation? {
-        localCopyBytes -= round.localCopyBytes
-        (round.localCopy, round.localCopyBytes) = (nil, 0)
-        guard let result = round.evaluation.take(), result.version == outcome.storedVersion else {
-            return nil
-        }
-        // A value and its expired form have the same version.
-        let hasValue = if case .value = outcome { true } else { false }
-        return hasValue == (result.before != nil) ? result : nil
+    /// Removes the local copy from a round whose phase 1 has ended.
+    mutating func takeLocalCopy(of round: CommandQueue.Round) -> CommandQueue.LocalCopy? {
+        localCopyBytes -= round.localCopy?.size ?? 0
+        return round.localCopy.take()
     }
 
     /// Applies the round's commands to the outcome of a read, and stores their replies.
@@ -68,10 +89,10 @@ extension AtomicCommandCoordinator {
     ) -> CommandQueue.Evaluation {
         var value: StoredValue?
         if case .value(let record) = outcome { value = StoredValue(record) }
-        if !round.chunks.loaded.isEmpty { value?.loadedChunks = round.chunks.loaded }
+        if round.usesChunks { value?.loadedChunks = round.chunks.loaded }
         var result = CommandQueue.Evaluation(
             version: outcome.storedVersion, before: value,
-            after: round.chunks.isEvicted ? nil : value)
+            after: round.usesChunks && round.chunks.isEvicted ? nil : value)
         round.replies.removeAll(keepingCapacity: true)
         result.hasChanged = apply(
             round.batch, on: key, to: &result.after, result.version, replies: &round.replies,

@@ -51,7 +51,7 @@ extension AtomicCommandCoordinator {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         switch purpose {
-        case .atomic(let key): continueRound(on: key, writing: outcome, &context, &replica)
+        case .atomic(let queue): continueRound(of: queue, writing: outcome, &context, &replica)
         case .transaction(let id): run(id, writing: outcome, &context, &replica)
         case .transactionRecovery(let transaction):
             handleRecoveryWrite(outcome, of: transaction, &context, &replica)
@@ -72,24 +72,27 @@ extension AtomicCommandCoordinator {
         guard queue.round == nil, !queue.isBackingOff else { return nil }
         let size = queue.nextBatchSize(isShortOfSpace: replica.store.isShortOfSpace)
         let round = queue.beginRound(of: size)
-        dropStaleCommands(of: round, on: queue.key, &context, &replica)
+        dropStaleCommands(of: round, in: queue.hash.partition, &context, &replica)
         guard !round.batch.isEmpty else {
             queue.endRound()
             queues.advance(queue)
             return nil
         }
-        if predictsWrite(queue, round, &context, &replica) || queue.needsPromise {
-            round.ballot = context.clock.nextBallot(at: context.now.wall)
-        }
+        plan(round, of: queue, &context, &replica)
         reportLargeRound(of: queue, &context)
-        return QuorumReadRequest(
+        var request = QuorumReadRequest(
             key: queue.key, ballot: round.ballot, purpose: .atomic, atLeast: .zero,
-            deadline: round.deadline, localVersion: round.localCopy?.storedVersion)
+            deadline: round.deadline)
+        request.localCopy = round.localCopy.map { ($0.version, queue) }
+        if case .peer(let node, _) = round.batch[0].requester {
+            request.preferredPeer = context.peers.position(of: node)
+        }
+        return request
     }
 
     /// Removes the commands that have timed out, were misrouted or are revoked from a new round.
     private mutating func dropStaleCommands(
-        of round: CommandQueue.Round, on key: Key, _ context: inout NodeContext,
+        of round: CommandQueue.Round, in partition: Partition, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         var kept = 0
@@ -97,7 +100,7 @@ extension AtomicCommandCoordinator {
             if round.batch[index].deadline <= context.now.instant {
                 let requester = round.batch[index].requester
                 sendReply(requester, .failure(Self.queueTimeout), &context, &replica)
-            } else if round.batch[index].isMisrouted(on: key, context) {
+            } else if round.batch[index].isMisrouted(in: partition, context) {
                 let requester = round.batch[index].requester
                 sendReply(requester, .failure(.misrouted(context.epoch)), &context, &replica)
             } else if !round.batch[index].isRevoked(replica) {
@@ -111,38 +114,52 @@ extension AtomicCommandCoordinator {
 
     /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
     mutating func confirmLocalCopy(
-        of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
+        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let queue = queues[key], let outcome = queue.round?.localCopy else { return }
-        continueRound(of: queue, reading: outcome, &context, &replica)
+        guard let round = queue.round, let copy = takeLocalCopy(of: round) else { return }
+        switch copy.result {
+        case .unchanged:
+            releasePromise(round.ballot, on: queue.key, &context, &replica)
+            finishRound(of: queue, .atomic(.ok, copy.version), &context, &replica)
+        case .write(let request):
+            guard !restartIfRevoked(round, of: queue, &context, &replica) else { return }
+            context.events.append(.accept(request))
+        case .open(let outcome, let earlier):
+            let result = earlier ?? evaluate(round, on: queue.key, outcome, &context, &replica)
+            continueRound(round, of: queue, with: result, outcome, &context, &replica)
+        }
     }
 
+    /// Continues a round after phase 1, and applies its commands to the value that was read.
     mutating func continueRound(
         on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        if let queue = queues[key] {
-            continueRound(of: queue, reading: outcome, &context, &replica)
-        }
-    }
-
-    /// Applies the queued commands to the value read in Paxos phase 1, and starts phase 2 if the
-    /// value changed. Commands that were expected only to read use a plain quorum read instead of a
-    /// prepare; if they write after all, the round restarts with a prepare.
-    private mutating func continueRound(
-        of queue: CommandQueue, reading outcome: ReadCoordinator.Outcome,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard let round = queue.round else { return }
-        let key = queue.key
-        let earlier = takeEvaluation(of: round, matching: outcome)
+        guard let queue = queues[key], let round = queue.round else { return }
         if case .failed(let quorumFailure) = outcome {
+            _ = takeLocalCopy(of: round)
             releasePromise(round.ballot, on: key, &context, &replica)
             if quorumFailure.code == .conflict { return backOff(key, &context) }
             let failure = quorumFailure.failure(naming: { context.name(of: $0) })
             return finishRound(of: queue, .failure(failure), &context, &replica)
         }
-        let result = earlier ?? evaluate(round, on: key, outcome, &context, &replica)
+        if round.localCopy?.matches(outcome) == true {
+            return confirmLocalCopy(of: queue, &context, &replica)
+        }
+        _ = takeLocalCopy(of: round)
+        let result = evaluate(round, on: key, outcome, &context, &replica)
+        continueRound(round, of: queue, with: result, outcome, &context, &replica)
+    }
+
+    /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
+    /// read use a plain quorum read instead of a prepare; if they write after all, the round
+    /// restarts with a prepare.
+    private mutating func continueRound(
+        _ round: CommandQueue.Round, of queue: CommandQueue, with result: CommandQueue.Evaluation,
+        _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let key = queue.key
         if let missing = result.after?.missingChunks, !missing.isEmpty {
             return loadChunks(missing, of: key, outcome, &context, &replica)
         }
@@ -161,16 +178,7 @@ extension AtomicCommandCoordinator {
             queue.needsPromise = true
             return requeueRound(key)
         }
-        // A node that forwarded one of these commands has revoked it and may be retrying it on
-        // another replica, so restart the Paxos round without that command.
-        guard
-            !round.batch.contains(where: {
-                $0.isRevoked(replica) || $0.isMisrouted(on: key, context)
-            })
-        else {
-            releasePromise(ballot, on: key, &context, &replica)
-            return requeueRound(key)
-        }
+        guard !restartIfRevoked(round, of: queue, &context, &replica) else { return }
         if !result.hasChanged, result.after != nil {
             context.events.append(.rewritten(.init(version: ballot, original: result.version)))
         }
@@ -178,17 +186,41 @@ extension AtomicCommandCoordinator {
         write(result.after, replacing: result.before, on: key, under: ballot, &context)
     }
 
+    /// Restarts a round that must not write, and returns true if it did. The node that forwarded
+    /// one of its commands has revoked it, or may have, and may be retrying it on another replica.
+    private mutating func restartIfRevoked(
+        _ round: CommandQueue.Round, of queue: CommandQueue, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        guard
+            round.batch.contains(where: {
+                $0.isRevoked(replica) || $0.isMisrouted(in: queue.hash.partition, context)
+            })
+        else { return false }
+        releasePromise(round.ballot, on: queue.key, &context, &replica)
+        requeueRound(queue.key)
+        return true
+    }
+
+    /// Replies to the commands of a round whose write a quorum has accepted.
+    mutating func finishAcceptedRound(
+        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let round = queue.round, let ballot = round.ballot else { return }
+        if round.usesChunks { deleteChunks(round.chunks.dropped, of: queue.key, &context) }
+        finishRound(of: queue, .atomic(.ok, ballot), &context, &replica)
+    }
+
     /// Continues a round after phase 2: replies to its commands, or retries them if the round was
     /// preempted.
-    mutating func continueRound(
-        on key: Key, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+    private mutating func continueRound(
+        of queue: CommandQueue, writing outcome: WriteCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let queue = queues[key], let round = queue.round else { return }
+        guard let round = queue.round else { return }
+        let key = queue.key
         switch outcome {
-        case .written(let version, _):
-            deleteChunks(round.chunks.dropped, of: key, &context)
-            finishRound(of: queue, .atomic(.ok, version), &context, &replica)
+        case .written: finishAcceptedRound(of: queue, &context, &replica)
         // The round was preempted: no quorum has accepted the record, and none ever will.
         case .conflict(_, isDefinite: true):
             deleteChunks(round.chunks.added, of: key, &context)

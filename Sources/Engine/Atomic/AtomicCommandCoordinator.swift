@@ -148,9 +148,8 @@ struct QueuedCommand {
     /// may have revoked the command on the earlier owners only, so it must not run (rule C6). A
     /// key's only owner also rejects a command from a later epoch, because no other replica would
     /// check its write against the owners of that epoch.
-    func isMisrouted(on key: Key, _ context: borrowing NodeContext) -> Bool {
+    func isMisrouted(in partition: Partition, _ context: borrowing NodeContext) -> Bool {
         guard let forwardedIn, forwardedIn != context.epoch, command.mayWrite else { return false }
-        let partition = Partition(of: key)
         guard forwardedIn < context.epoch else {
             return context.topology?.owners(of: partition).count == 1
         }

@@ -14,16 +14,54 @@ final class CommandQueue {
         /// The round's ballot; nil for a read-only round, which needs no promise.
         @exclusivity(unchecked) var ballot: Version?
         @exclusivity(unchecked) var replies: [CommandReply] = []
-        @exclusivity(unchecked) var chunks = PaxosRoundChunkState()
         @exclusivity(unchecked) var admission = WriteAdmission.ordinary
         /// The proposer's own record at the start of the round, until phase 1 has ended.
-        @exclusivity(unchecked) var localCopy: ReadCoordinator.Outcome?
-        /// The result of the commands on `localCopy`, if they have been applied to it.
-        @exclusivity(unchecked) var evaluation: Evaluation?
-        /// This round's share of `AtomicCommandCoordinator.localCopyBytes`.
-        @exclusivity(unchecked) var localCopyBytes = 0
+        @exclusivity(unchecked) var localCopy: LocalCopy?
+        /// Empty unless the round loads or writes chunks, which keeps other rounds small.
+        @exclusivity(unchecked) fileprivate var chunkState: [PaxosRoundChunkState] = []
+
+        var usesChunks: Bool { !chunkState.isEmpty }
+
+        var chunks: PaxosRoundChunkState {
+            _read {
+                if chunkState.isEmpty { yield PaxosRoundChunkState() } else { yield chunkState[0] }
+            }
+            _modify {
+                if chunkState.isEmpty { chunkState = [PaxosRoundChunkState()] }
+                yield &chunkState[0]
+            }
+        }
 
         var deadline: Instant { batch.reduce(.start) { max($0, $1.deadline) } }
+    }
+
+    /// The proposer's own record of the key, and the round's result if a quorum has that record.
+    struct LocalCopy {
+        enum Result {
+            /// The replies are complete, and the commands change nothing.
+            case unchanged
+            /// The replies are complete, and phase 2 is this one write.
+            case write(AcceptRequest)
+            /// The round needs the record again. It may have been evaluated already.
+            indirect case open(ReadCoordinator.Outcome, Evaluation?)
+        }
+
+        let version: Version
+        let hasValue: Bool
+        /// The memory that the round holds for the copy and its result, in bytes.
+        var size = 0
+        var result = Result.unchanged
+
+        init(_ outcome: ReadCoordinator.Outcome) {
+            version = outcome.storedVersion
+            hasValue = if case .value = outcome { true } else { false }
+        }
+
+        /// Whether a read has returned this record. A value and its expired form share a version.
+        func matches(_ outcome: ReadCoordinator.Outcome) -> Bool {
+            let other = LocalCopy(outcome)
+            return version == other.version && hasValue == other.hasValue
+        }
     }
 
     /// The result of applying a round's commands to one version of the key.
@@ -90,6 +128,6 @@ final class CommandQueue {
         round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
         round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
         (round.ballot, round.admission) = (nil, .ordinary)
-        round.chunks = PaxosRoundChunkState()
+        if round.usesChunks { round.chunkState = [] }
     }
 }

@@ -21,7 +21,9 @@ struct CommandQueues {
 
     /// Adds a command to its key's queue, which is created if necessary.
     mutating func append(_ command: QueuedCommand, on key: Key, _ store: borrowing RecordStore) {
-        let queue = self[key] ?? insert(key, store)
+        let hash = hash(of: key)
+        let slot = index.slot(of: hash) { slots[$0].key == key } ?? insert(key, hash, store)
+        let queue = slots[slot]
         queue.waiting.append(command)
         markReady(queue)
     }
@@ -65,12 +67,14 @@ struct CommandQueues {
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
 
-    private mutating func insert(_ key: Key, _ store: borrowing RecordStore) -> CommandQueue {
-        let slot = index.insert(hash(of: key))
+    private mutating func insert(
+        _ key: Key, _ indexKey: UInt64, _ store: borrowing RecordStore
+    ) -> Int {
+        let slot = index.insert(indexKey)
         if slot == slots.count { slots.append(CommandQueue(slot: slot)) }
         let hash = key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
         slots[slot].reset(to: key, hash)
-        return slots[slot]
+        return slot
     }
 
     private func hash(of key: Key) -> UInt64 { FastHash.hash(key.bytes.span.bytes, seed: seed) }

@@ -44,15 +44,17 @@ enum ComponentEvent {
     /// Requests replication of a record that already has a version.
     indirect case write(PendingWrite)
     /// Requests phase 2 of a Paxos round or transaction for one record.
-    indirect case accept(AcceptRequest)
+    case accept(AcceptRequest)
     /// Requests that a mutation be assigned a version and replicated to the owners of its key.
     indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
     /// Requests that an expiry be changed by an atomic command.
     indirect case changeExpiry(AtomicExpiryChange, deadline: Instant)
     /// A read requested by another component has finished.
     indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
-    /// A quorum has the version of the local copy with which the key's Paxos round has started.
-    case localCopyConfirmed(Key)
+    /// A quorum has the version of the local copy with which the queue's round has started.
+    case localCopyConfirmed(CommandQueue)
+    /// A quorum has accepted the write of the queue's round on the fast path.
+    case roundAccepted(CommandQueue)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A key is about to get a new version without a change of its value.
@@ -75,13 +77,16 @@ struct QuorumReadRequest {
     /// A version that some owner is known to store; the read must return at least this version.
     let atLeast: Version
     let deadline: Instant
-    /// The version of the local record, if the requester has just read it. The read may then end
-    /// with `localCopyConfirmed` instead of returning the record.
-    var localVersion: Version?
+    /// The version of the local record, if the round of this queue has just read it. The read may
+    /// then end with `localCopyConfirmed` instead of returning the record.
+    var localCopy: (version: Version, queue: CommandQueue)?
+    /// The index of the peer to query if it is as fast as the others. The node that has forwarded a
+    /// command exchanges frames with the proposer anyway.
+    var preferredPeer: Int?
 }
 
 /// The write of one record of an atomic command or transaction; see `NodeContext.write`.
-struct AcceptRequest {
+final class AcceptRequest {
     let record: Record
     let purpose: PendingWrite.Purpose
     let isSingleRecord: Bool
@@ -90,6 +95,16 @@ struct AcceptRequest {
     let level: Consistency
     let reservedOn: [NodeID]
     let deltaBase: Key
+
+    init(
+        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool,
+        replies: [UInt8], admission: WriteAdmission, level: Consistency = .quorum,
+        reservedOn: [NodeID] = [], base: Key? = nil
+    ) {
+        (self.record, self.purpose, self.isSingleRecord) = (record, purpose, isSingleRecord)
+        (self.replies, self.admission, self.level) = (replies, admission, level)
+        (self.reservedOn, deltaBase) = (reservedOn, base ?? record.key)
+    }
 }
 
 extension NodeContext {
@@ -127,8 +142,7 @@ extension NodeContext {
         events.append(
             .accept(
                 AcceptRequest(
-                    record: record, purpose: purpose, isSingleRecord: isSingleRecord,
-                    replies: replies, admission: admission, level: level, reservedOn: reservedOn,
-                    deltaBase: base ?? record.key)))
+                    record, for: purpose, isSingleRecord: isSingleRecord, replies: replies,
+                    admission: admission, level: level, reservedOn: reservedOn, base: base)))
     }
 }

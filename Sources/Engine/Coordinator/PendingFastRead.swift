@@ -25,6 +25,8 @@ struct PendingFastRead {
     var quorumRead: SlotArray<QuorumReadRequest>.Index?
     /// The size of the prepare that is stored after the key; 0 if the read has no ballot.
     var prepareSize: UInt8 = 0
+    /// Whether the local replica was read when the read began, instead of when it ends.
+    var hasLocalVersion = false
     /// Bit sets indexed by position in the key's owner list: the replicas that were queried, those
     /// queried for the value, and those that have replied.
     private(set) var queried: UInt16 = 0

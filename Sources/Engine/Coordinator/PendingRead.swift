@@ -11,10 +11,10 @@ struct PendingRead {
         /// A delete. It writes a tombstone after the read, and reports whether the key had a value.
         case delete(RequestID, Consistency, retrying: Version?)
         /// A change of expiry, which rewrites the value that was read.
-        case expire(ExpiryChange)
+        indirect case expire(ExpiryChange)
         /// A SET that reads first, to preserve the key's expiry or to choose a version above the
         /// stored one.
-        case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
+        indirect case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
         /// The read phase of a Paxos round that runs atomic commands on the key.
         case atomic
         /// A transaction's read. If it carries the ID of the transaction's commit record, it also

@@ -11,8 +11,8 @@ struct PendingWrite {
         /// (rule W4).
         case retry(RequestID, existed: Bool)
         case readRepair(ReadRepairID)
-        /// The accept phase of a Paxos round of atomic commands on the key.
-        case atomic(Key)
+        /// The accept phase of the current Paxos round of this queue.
+        case atomic(CommandQueue)
         /// A new chunk, which must be stored before its collection references it. Carries the
         /// chunk's key and the round's ballot.
         case chunk(Key, Version)

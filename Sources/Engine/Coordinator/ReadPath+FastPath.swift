@@ -37,11 +37,14 @@ extension ReadPath {
         }
     }
 
-    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
+    /// - Parameters:
+    ///   - prepare: Makes the read phase 1 of Paxos. This node must own the key.
+    ///   - preferred: The index of a peer to query instead of this node's successor.
     mutating func begin(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: Consistency,
         _ request: RequestID, until end: Instant, usesFastReply: Bool,
-        prepare: PrepareBatchMessage.Suffix? = nil, _ context: inout NodeContext
+        prepare: PrepareBatchMessage.Suffix? = nil, preferring preferred: Int? = nil,
+        _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
@@ -64,7 +67,8 @@ extension ReadPath {
         // Unless the value is local, the nearest replica sends it.
         var valueSource: Int?
         for _ in 0..<requiredReplies {
-            guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return false }
+            guard let (ownerIndex, peer) = nextOwner(for: read, preferring: preferred, context)
+            else { return false }
             if !isLocalOwner, valueSource == nil { valueSource = ownerIndex }
             read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
             tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
@@ -109,7 +113,8 @@ extension ReadPath {
     /// in order, and the load stays even. With eviction enabled, the owner that decides evictions
     /// is queried instead, because it has to see which keys are read (rule E1).
     private func nextOwner(
-        for read: PendingFastRead, _ context: borrowing NodeContext
+        for read: PendingFastRead, preferring preferred: Int? = nil,
+        _ context: borrowing NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
@@ -121,7 +126,7 @@ extension ReadPath {
                 read.prepareSize == 0 || context.peers.acceptsPaxosBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
-            let order = prefersSuccessor ? rotation : ownerIndex
+            let order = !prefersSuccessor ? ownerIndex : peer == preferred ? -1 : rotation
             if (rank, order) < lowest { (best, lowest) = ((ownerIndex, peer), (rank, order)) }
         }
         return best
@@ -173,7 +178,7 @@ extension ReadPath {
                 continue
             }
             guard fastPath[index].isComplete else { continue }
-            guard fastPath[index].isLocalOwner else {
+            guard fastPath[index].isLocalOwner, !fastPath[index].hasLocalVersion else {
                 finish(index, &context, &replica)
                 continue
             }

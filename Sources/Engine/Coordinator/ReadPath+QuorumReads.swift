@@ -26,16 +26,20 @@ extension ReadPath {
         _ request: QuorumReadRequest, _ key: UnsafeRawBufferPointer, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) -> Bool {
-        let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+        let hash =
+            request.localCopy?.queue.hash
+            ?? replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
         let prepare = request.ballot.map(request.purpose.prepare(under:))
         guard request.atLeast == .zero, mayBatch(request, key, hash, context, replica),
             prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.hasIntent(hash),
             begin(
                 key, hash, .quorum, .none, until: request.deadline, usesFastReply: false,
-                prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, &context)
+                prepare: prepare.map { PrepareBatchMessage.Suffix($0) },
+                preferring: request.preferredPeer, &context)
         else { return false }
         let index = fastPath.indices.upperBound - 1
         fastPath[index].quorumRead = quorumReads.insert(request)
+        fastPath[index].hasLocalVersion = request.localCopy != nil
         if let prepare,
             replica.promise(prepare, on: key, hash, sharing: request.key, &context) == nil
         {
@@ -49,7 +53,7 @@ extension ReadPath {
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> Bool {
         switch request.purpose {
-        case .atomic: request.localVersion != nil
+        case .atomic: request.localCopy != nil
         case .delete(_, _, let retrying): retrying == nil
         case .set(_, let mutation, _, let keepsExpiry):
             !keepsExpiry && !context.isOwner(of: hash.partition)
@@ -76,11 +80,11 @@ extension ReadPath {
         guard let request = read.quorumRead.flatMap({ quorumReads.take($0) }),
             let version = read.version
         else { preconditionFailure("a complete quorum read lacks its request or version") }
-        if let localVersion = request.localVersion {
+        if let (localVersion, queue) = request.localCopy {
             guard localVersion == version else {
                 return readOnGeneralPath(request, &context, &replica)
             }
-            return context.events.append(.localCopyConfirmed(request.key))
+            return context.events.append(.localCopyConfirmed(queue))
         }
         var hasValue = hasRemoteValue
         if read.isLocalOwner {

@@ -119,6 +119,7 @@ extension WritePath {
     mutating func report(_ write: PendingFastWrite, _ context: inout NodeContext) {
         let purpose = takePurpose(of: write)
         if case .cleanup = purpose { return }
+        if case .atomic(let queue) = purpose { return context.events.append(.roundAccepted(queue)) }
         guard case .client(let request, let existed) = purpose else {
             let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
             return context.events.append(.writeFinished(purpose, write.hash.partition, outcome))

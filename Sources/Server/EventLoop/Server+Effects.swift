@@ -36,6 +36,11 @@ extension Server {
             var effects: [NodeEffect] = []
             swap(&effects, &node.context.effects)
             for effect in effects { perform(effect) }
+            // Growing the array again in every iteration would make malloc merge its free lists.
+            if node.context.effects.isEmpty, effects.capacity < 1 << 14 {
+                effects.removeAll(keepingCapacity: true)
+                swap(&effects, &node.context.effects)
+            }
             deliverFastPathReplies()
             lastRepliedSession = nil
         }
