@@ -10,7 +10,7 @@ package struct ScriptCache {
     private static let maxBytes = 16 << 20
 
     private var scripts: [String: [UInt8]] = [:]
-    /// The same scripts by a hash that is much cheaper than SHA-1. Of two scripts with equal
+    /// The cached scripts by a hash that is much cheaper than SHA-1. Of two scripts with equal
     /// hashes, the one that was sent last is kept.
     private var byHash: [UInt64: [UInt8]] = [:]
     private var bytes = 0
