@@ -48,7 +48,8 @@ struct QuorumGrepChecker {
             documents[key, default: [:]][entry.version] = Document(
                 entry.value, expiry: entry.expiry)
         case .written(let receipt): acknowledge(call, of: key, receipt.version)
-        case .exchanged(_, let version): acknowledge(call, of: key, version)
+        // The commands of one Paxos round share a version, and only the last one's value has it.
+        case .exchanged(_, let version): writes[key]?[call]?.version = version
         case .failed(let failure) where failure.isDefinite && failure.code == .unavailable:
             writes[key]?[call] = nil
         case .failed(let failure): writes[key]?[call]?.version = failure.version
