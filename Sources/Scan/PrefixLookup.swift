@@ -43,7 +43,8 @@ package struct PrefixLookup {
         var ranges: [TableRange] = []
         var unindexed: [(segment: SegmentSnapshot, start: Int)] = []
         let elements = prefixes.elements
-        for segment in store.snapshot() {
+        // The first segments are the smallest, and a wide prefix is recognised in a large one.
+        for segment in store.snapshot().reversed() {
             guard !segment.isCold, spend(segment.index?.filePages ?? 0) else { return nil }
             let table = segment.index.flatMap { $0.isResident ? TrigramIndexView($0) : nil }
             unindexed.append((segment, table?.segmentBytes ?? 0))

@@ -23,7 +23,7 @@ struct LocalKeyPage {
     private static let maxBytes = 4 << 20
     /// The number of records read through the key index at which a page is full, even without keys.
     private static let maxScanned = 32 << 10
-    /// The largest budget of a `PrefixLookup`, which takes about as long as a page of `maxKeys`.
+    /// The largest budget of a `PrefixLookup`, which takes a few milliseconds.
     private static let maxLookupBudget = 128 << 10
     /// The smallest `limit` after a `PrefixLookup`, which has to be repeated for every page.
     private static let minKeysPerLookup = 1000
