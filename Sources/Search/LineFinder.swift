@@ -179,7 +179,7 @@ struct LineFinder: Sendable {
     /// Verifies a prefilter candidate at `offset`. `next` is where the search resumes: after the
     /// line, or just after the candidate if only the bytes around it were checked. `start` must be
     /// a line start.
-    mutating func verify(
+    private mutating func verify(
         around offset: Int, in bytes: UnsafeRawBufferPointer, from start: Int
     ) -> (isMatch: Bool, next: Int) {
         guard hasNoAssertions, let maxMatchLength else {

@@ -1,14 +1,11 @@
 package import GrepvineDistCore
 
-/// Support for searching many documents in one pass. If the pattern has a prefilter, it runs over a
-/// contiguous memory region, including the bytes between documents. The caller ignores candidates
-/// outside documents.
+/// Support for ruling out documents, or parts of them, before `search` builds their hits.
 ///
 /// The results are exact for a document without a NUL byte. Where a NUL byte can end a line, they
 /// may include a document that `search` then rejects, but never omit one.
 extension LineMatcher {
-    /// The pattern's prefilter, or nil if it has none and each document must be searched
-    /// separately.
+    /// The pattern's prefilter, or nil if it has none.
     package var regionPrefilter: RegionPrefilter? {
         switch finder.strategy {
         case .literal(let scanner): RegionPrefilter(.literals(scanner))
@@ -17,30 +14,11 @@ extension LineMatcher {
         }
     }
 
-    /// Verifies a prefilter candidate at `offset`, and returns whether its line matches and where
-    /// to resume. `lines` must be complete lines of one document.
-    package mutating func verify(
-        around offset: Int, in lines: UnsafeRawBufferPointer
-    ) -> (isMatch: Bool, next: Int) {
-        if case .literal = finder.strategy {
-            return (true, unsafe lines.lineFeed(from: offset, to: lines.count) + 1)
-        }
-        let (isMatch, next) = unsafe finder.verify(around: offset, in: lines, from: 0)
-        guard !isMatch, mayMatchAtNUL else { return (isMatch, next) }
-        let line = unsafe lines.lineStart(of: offset, from: 0)..<min(next, lines.count)
-        return (unsafe hasNUL(UnsafeRawBufferPointer(rebasing: lines[line])), next)
-    }
-
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
     /// `limit`.
     package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {
         let count = unsafe finder.count(in: lines, upTo: limit)
         return unsafe count == 0 && mayMatchAtNUL && hasNUL(lines) ? 1 : count
-    }
-
-    /// Returns whether any line matches in `lines`, which must be complete lines of one document.
-    package mutating func hasMatchingLine(in lines: UnsafeRawBufferPointer) -> Bool {
-        unsafe count(in: lines, upTo: 1) > 0
     }
 
     /// Whether a NUL byte can satisfy an assertion such as `^`, because it ends a line.
@@ -68,7 +46,8 @@ extension GrepQuery {
     var endsLinesAtNUL: Bool { binary == .report || binary == .splitAtNUL }
 }
 
-/// Scans a memory region, across document boundaries, for the bytes that every match must contain.
+/// Scans a memory region, such as the stored form of a collection, for the bytes that every match
+/// must contain.
 package struct RegionPrefilter: Sendable {
     private let prefilter: Prefilter
     /// Whether the prefilter finds every match in a collection although its elements are escaped.
@@ -78,9 +57,6 @@ package struct RegionPrefilter: Sendable {
         self.prefilter = prefilter
         findsEscapedElements = !prefilter.seeksEscapedBytes
     }
-
-    /// The maximum number of bytes needed to recognise a candidate.
-    package var maxLength: Int { prefilter.maxLength }
 
     /// Returns the offset of the leftmost candidate that lies entirely within `start..<end`.
     package func next(in region: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {

@@ -33,7 +33,7 @@ final class ByteSequenceScanner: Sendable {
     private let isOneRangeEach: Bool
     /// The number of bytes from the start of the sequence through the last byte that the SIMD scan
     /// tests.
-    let maxLength: Int
+    private let maxLength: Int
     /// The first 16 sets, for checking a candidate with one vector comparison.
     private let head: Probe
 

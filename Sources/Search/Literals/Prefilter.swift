@@ -44,14 +44,6 @@ enum Prefilter: Sendable {
         }
     }
 
-    /// The maximum number of bytes that the prefilter needs to recognise a candidate.
-    var maxLength: Int {
-        switch self {
-        case .literals(let scanner): scanner.maxLength
-        case .byteSequence(let scanner): scanner.maxLength
-        }
-    }
-
     /// Whether the bytes that the prefilter looks for can include a tab or a backslash, which
     /// collections store in escaped form.
     var seeksEscapedBytes: Bool {
