@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Grep at QUORUM (G5)")
 struct QuorumGrepTests {
-    private let test = QuorumGrepCluster { $0.limits.searchBatchSize = 8 }
+    private let test = QuorumGrepCluster { $0.limits.searchBatchSize = 64 }
 
     @Test(
         "the newest version decides, whichever replica has missed it",

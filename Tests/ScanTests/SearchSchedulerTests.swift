@@ -19,13 +19,13 @@ struct SearchSchedulerTests {
 
     private func task(
         _ id: UInt64, _ query: GrepQuery = GrepQuery("needle"), timeout: Duration = .seconds(60),
-        time: Int64 = 1, maxBytes: Int? = nil
+        time: Int64 = 1, maxBytes: Int? = nil, batchSize: Int = 256
     ) -> SearchTask {
         SearchTask(
             id: id, query: query, partitions: PartitionSet(Partition.all), after: nil,
             time: WallTime(milliseconds: time), snapshot: fixture.store.snapshot(),
             timeout: timeout,
-            maxBytes: maxBytes)
+            maxBytes: maxBytes, maxBatchDocuments: batchSize)
     }
 
     @Test("a search at QUORUM does not join a scan that began at an earlier time (G5)")
@@ -96,15 +96,27 @@ struct SearchSchedulerTests {
             while scheduler.hasWork { count += scheduler.advance(clock: { Self.now }).count }
             return count
         }
-        scheduler.submit(task(1), now: Self.now)
+        scheduler.submit(task(1, batchSize: 16), now: Self.now)
         #expect(made() == 2)
         scheduler.requestBatch(1)
         #expect(made() == 1)
         for _ in 0..<5 { scheduler.requestBatch(1) }
         #expect(made() == 2)
         // A search that shares the scan has its own prefetch.
-        scheduler.submit(task(2), now: Self.now)
+        scheduler.submit(task(2, batchSize: 16), now: Self.now)
         #expect(made() == 2)
+    }
+
+    @Test("batches grow for a fast reader, and shrink when it pauses")
+    func batchSizes() {
+        var (scheduler, time, sizes) = (SearchScheduler(), Self.now, [Int]())
+        scheduler.submit(task(1, batchSize: 16), now: time)
+        for pause in [0, 0, 0, 0, 0, 1, 0] {
+            time = time + .seconds(pause)
+            scheduler.requestBatch(1)
+            sizes += scheduler.advance(clock: { time }).map(\.hits.count)
+        }
+        #expect(sizes == [2, 4, 8, 16, 16, 2, 4])
     }
 
     @Test("a late search joins a scan from its beginning if nothing was written since (G3)")
