@@ -9,6 +9,7 @@ package enum RedisGlob {
         var star: (pattern: Int, text: Int)?
         while t < text.endIndex {
             if p < pattern.endIndex, pattern[p] == UInt8(ascii: "*") {
+                if p + 1 == pattern.endIndex { return true }
                 star = (p + 1, t)
                 p += 1
             } else if p < pattern.endIndex, let next = matchToken(pattern, p, text[t]) {
