@@ -29,11 +29,10 @@ package struct CollectionRegistry {
         if type.isChunked { roots[Key(Array(key))] = nil }
     }
 
-    mutating func removeChunk(_ key: UnsafeRawBufferPointer) {
-        guard let owner = InternalKey.parseChunk(Array(key)), hasRoot(owner.collection)
-        else { return }
+    mutating func removeChunk(of collection: Key) {
+        guard let index = roots.index(forKey: collection) else { return }
         lastChange += 1
-        roots[owner.collection] = lastChange
+        roots.values[index] = lastChange
     }
 
     mutating func removeAll() { (count, roots) = (0, [:]) }

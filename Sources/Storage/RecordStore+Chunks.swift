@@ -21,11 +21,15 @@ struct ChunkDirectory {
         names[collection, default: []].insert(name)
     }
 
-    mutating func remove(_ key: [UInt8]) {
+    /// Returns the key of the chunk's collection.
+    mutating func remove(_ key: [UInt8]) -> Key? {
         count -= 1
-        guard let (collection, name) = InternalKey.parseChunk(key) else { return }
-        names[collection]?.remove(name)
-        if names[collection]?.isEmpty == true { names[collection] = nil }
+        guard let (collection, name) = InternalKey.parseChunk(key) else { return nil }
+        if let index = names.index(forKey: collection) {
+            names.values[index].remove(name)
+            if names.values[index].isEmpty { names.remove(at: index) }
+        }
+        return collection
     }
 }
 

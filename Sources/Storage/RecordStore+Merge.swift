@@ -202,9 +202,8 @@ extension RecordStore {
         guard !isTombstone else { return }
         if record.contentType.isChunked { chunkDirectory.changed.append(Key(Array(record.key))) }
         if record.contentType.isCollection { collections.remove(record.key, record.contentType) }
-        if record.contentType.isChunk {
-            chunkDirectory.remove(Array(record.key))
-            collections.removeChunk(record.key)
+        if record.contentType.isChunk, let collection = chunkDirectory.remove(Array(record.key)) {
+            collections.removeChunk(of: collection)
         }
         if record.contentType.isHidden {
             partitions[partition].internalValues -= 1

@@ -227,6 +227,14 @@ extension RecordStore {
         if record.isExpiring, record.isExpired(at: compactor.now) {
             return convertToTombstone(record, slot)
         }
+        // Each change to a large collection leaves a chunk's tombstone, which outlives many chunks.
+        // Among new records it would be moved again and again. Under a memory limit, a further open
+        // segment would take space from records.
+        if record.isTombstone, configuration.memoryLimit == nil, InternalKey.contains(record.key),
+            segmentLog?.isOutOfSpace != true, move(record, slot, to: .unspillable)
+        {
+            return true
+        }
         return move(record, slot, to: segments.states[from.segment].queue, mayUseReserve: true)
     }
 
