@@ -59,6 +59,7 @@ extension AtomicCommand {
         guard !isNoOp else { return value.map { .bytes($0.bytes) } ?? .null }
         if let reply = apply(toChunksOf: &value, context) { return reply }
         if let count = push(to: &value, context) { return .count(count) }
+        if let id = appendEntry(to: &value, context) { return .bytes(id.text) }
         return apply(toLinesOf: &value, context) ?? applyToAllElements(of: &value, context)
     }
 

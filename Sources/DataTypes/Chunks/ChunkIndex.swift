@@ -70,7 +70,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
 
     func isNew(_ index: Int) -> Bool { chunks[index].isNew }
 
-    var hasNewChunks: Bool { chunks.contains(where: \.isNew) }
+    var hasNewChunks: Bool { chunks.contains { $0.isNew } }
 
     /// The names of the stored chunks; see `InternalKey.chunk`.
     var names: [[UInt8]] { chunks.indices.compactMap(name) }
@@ -136,8 +136,8 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
 
     var hasStagedChunks: Bool { !staged.isEmpty }
 
-    /// The number of chunks after `commit`.
-    var stagedCount: Int { chunks.count - staged.count(where: \.text.isEmpty) }
+    /// The number of chunks after `commit`. It uses no key path, which would be built at run time.
+    var stagedCount: Int { chunks.count - staged.count { $0.text.isEmpty } }
 
     /// The size in bytes of the largest chunk that `commit` will set.
     var maxStagedSize: Int { staged.reduce(0) { max($0, $1.text.count) } }

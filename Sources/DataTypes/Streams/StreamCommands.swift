@@ -126,6 +126,22 @@ extension AtomicCommand {
         return .bytes(id.text)
     }
 
+    /// The fast path for XADD without options on a stream that is already parsed, which does not
+    /// copy the stream. Returns nil if the command must run through its regular handler.
+    func appendEntry(to value: inout StoredValue?, _ context: Context) -> StreamID? {
+        guard name == "xadd", arguments.count >= 4, arguments.count % 2 == 0,
+            case .stream(var stream)? = value?.parsed,
+            let id = try? Self.newID(arguments[1], after: stream.lastID, context),
+            // The fields are escaped twice, so each byte can become four.
+            stream.maxEncodedSize + 4 * size + 2 * arguments.count + 64 <= context.maxValueSize
+        else { return nil }
+        // Drop the second reference to the entries to avoid a copy on write.
+        value?.bytes = []
+        stream.add(StreamValue.Entry(id: id, fields: arguments[2...]))
+        value?.replace(with: .stream(stream))
+        return id
+    }
+
     private static let exhausted = CommandFailure(
         text: "ERR The stream has exhausted the last possible ID, unable to add more items")
 
