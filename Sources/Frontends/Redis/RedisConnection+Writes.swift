@@ -5,6 +5,7 @@ import GrepvineTransport
 
 /// The short route of writes to one key, such as INCR, HSET, SET NX and DEL. It submits the request
 /// that the command's handler would, without the command table and without a `PendingCommand`.
+/// Reads of single elements take this route too if they run on the key's proposer.
 extension RedisConnection {
     /// A write command whose name has at most eight letters.
     private struct WriteCommand {
@@ -15,6 +16,8 @@ extension RedisConnection {
             /// An atomic command if it has a condition.
             case set
             case delete
+            /// An atomic command if the collection may be chunked.
+            case elementRead
         }
 
         let kind: Kind
@@ -26,7 +29,11 @@ extension RedisConnection {
         init?(_ definition: CommandDefinition) {
             name = Array(definition.name.utf8)
             (number, arity) = (RESPCommandSpec.number(of: definition.name), definition.arity)
-            guard definition.isWrite, name.count <= 8, name.allSatisfy({ $0 >= 97 && $0 <= 122 }),
+            let readsElements =
+                DataCommands.elementReadCommands.contains(definition.name)
+                && ReadExtent(of: AtomicCommand(definition.name)) == nil
+            guard definition.isWrite || readsElements, name.count <= 8,
+                name.allSatisfy({ $0 >= 97 && $0 <= 122 }),
                 !RESPCommandSpec.table[number].mayNeedAudit
             else { return nil }
             switch definition.name {
@@ -35,7 +42,7 @@ extension RedisConnection {
             case "del", "unlink": kind = .delete
             default:
                 guard DataCommands.directHandler(of: definition.name) == nil else { return nil }
-                kind = .atomic
+                kind = readsElements ? .elementRead : .atomic
             }
         }
     }
@@ -58,6 +65,8 @@ extension RedisConnection {
         let id = RequestID(session: self.id, number: queue.nextNumber)
         switch write.kind {
         case .atomic: break
+        case .elementRead:
+            guard node.mayBeChunked(arguments[1], readBy: self.id) else { return false }
         case .expiry: guard state.writeLevel != .one else { return false }
         case .set: guard SetOptions.needsAtomicCommand(arguments) else { return false }
         case .delete:

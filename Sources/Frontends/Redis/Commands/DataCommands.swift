@@ -42,7 +42,7 @@ enum DataCommands {
 
     /// Read-only commands that access the elements of a collection, which may be stored in separate
     /// chunks.
-    private static let elementReadCommands = Set(
+    static let elementReadCommands = Set(
         AtomicCommand.commands.filter {
             !$0.isWrite && ["hash", "list", "set", "sortedset", "stream"].contains($0.group)
         }.map(\.name) + ["dump"]
