@@ -39,6 +39,19 @@ struct CompactionTests {
         #expect(store.statistics.copiedBytes > 0)
     }
 
+    @Test("the tombstones of replaced chunks are not moved again and again")
+    func chunkTombstones() {
+        let store = TestStore(segmentSize: 64 << 10, pageLines: 32)
+        let text = [UInt8](repeating: 120, count: 4000)
+        for number in 1...2000 as ClosedRange<UInt64> {
+            let key = InternalKey.chunk(Array("\(number)".utf8), of: "hash")
+            store.merge(Record(key: key, version: .at(number), contentType: .chunk, value: text))
+            store.merge(.tombstone(key, .at(number + 1)))
+        }
+        // The tombstones take 128 KB, and each of 125 segments may end with a live chunk.
+        #expect(store.statistics.copiedBytes < 1 << 20)
+    }
+
     @Test("repeated compaction terminates and loses no record")
     func idle() {
         let store = TestStore()
