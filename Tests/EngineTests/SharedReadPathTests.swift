@@ -81,7 +81,8 @@ struct SharedReadPathTests {
         let cluster = filledCluster()
         let keys = (1..<count).map { "k\($0)" } + ["text"]
         let expected = String(repeating: "$-1\r\n", count: count - 1) + "$5\r\nvalue\r\n"
-        #expect(cluster.call([["MGET"] + keys]).reply == "*\(count)\r\n" + expected)
+        let reply = cluster.call([["MGET"] + keys]).reply + cluster.call([]).reply
+        #expect(reply == "*\(count)\r\n" + expected)
     }
 
     @Test("HGETALL leaves out a field that has expired")

@@ -58,6 +58,26 @@ struct HintQueue {
         append(record, hash)
     }
 
+    /// The two dependent memory accesses of `add`.
+    enum Access: CaseIterable { case slot, record }
+
+    /// Prefetches one access of `add`, assuming that the key is in the first slot that it probes.
+    func prefetch(_ access: Access, for record: RecordView) {
+        guard count > 0 else { return }
+        let hash = FastHash.hash(record.key.bytes, seed: seed)
+        let home = Int(truncatingIfNeeded: hash) & (slots.count - 1)
+        switch access {
+        case .slot: slots.withUnsafeBytes { $0.prefetch(at: home * MemoryLayout<Slot>.stride) }
+        case .record:
+            let slot = slots[home]
+            let offset = slot.hash == hash ? slot.offset : end
+            log.withUnsafeBytes { log in
+                log.prefetch(at: offset)
+                log.prefetch(at: min(offset + record.size, log.count) - 1)
+            }
+        }
+    }
+
     mutating func popFirst() -> Hint? {
         guard let oldest else { return nil }
         while true {

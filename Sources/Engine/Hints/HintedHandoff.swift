@@ -39,10 +39,10 @@ struct HintedHandoff {
     ) -> [(owner: NodeID, partition: Partition)] {
         var dropped: [(owner: NodeID, partition: Partition)] = []
         update(owner) { target in
-            var offset = 0
-            while offset < records.count {
-                let record = RecordView(start: records.baseAddress.unsafelyUnwrapped + offset)
-                offset += record.size
+            for access in HintQueue.Access.allCases {
+                records.forEachRecord { target.prefetch(access, for: $0) }
+            }
+            records.forEachRecord { record in
                 target.add(record, missedAt: missedAt)
                 while target.bytes > settings.memoryPerNode, let largest = target.largest {
                     target.drop(largest.partition)
@@ -229,6 +229,19 @@ extension HintedHandoff {
             }
             for partition in expired { context.markDirty(partition, at: owner) }
             replay(to: owner, &context)
+        }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    /// Visits the records of a buffer that consists of valid, concatenated records.
+    @inline(__always)
+    fileprivate func forEachRecord(_ body: (RecordView) -> Void) {
+        var offset = 0
+        while offset < count {
+            let record = RecordView(start: baseAddress.unsafelyUnwrapped + offset)
+            offset += record.size
+            body(record)
         }
     }
 }

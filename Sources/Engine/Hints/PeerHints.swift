@@ -66,6 +66,10 @@ struct PeerHints {
         enqueue(record, missedAt: missedAt)
     }
 
+    func prefetch(_ access: HintQueue.Access, for record: RecordView) {
+        queues[Int(record.partition.number)].prefetch(access, for: record)
+    }
+
     /// Returns the partitions for which `add` has dropped hints since the last call.
     mutating func takeDropped() -> [Partition] {
         guard !dropped.isEmpty else { return [] }

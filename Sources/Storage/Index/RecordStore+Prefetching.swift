@@ -59,3 +59,11 @@ extension RecordStore {
         grepvine_prefetch(digest + MemoryLayout<PartitionDigest>.size - 1)
     }
 }
+
+extension UnsafeRawBufferPointer {
+    /// Starts to load the cache line at `offset`. An offset outside the buffer is harmless.
+    @inline(__always)
+    package func prefetch(at offset: Int) {
+        if let baseAddress { grepvine_prefetch(baseAddress + offset) }
+    }
+}

@@ -13,8 +13,7 @@ enum DataCommands {
         RESPCommandSpec(
             command.name, command.arity, command.group, command.summary,
             write: command.isWrite, keys: command.keys.keySpec,
-            directHandler(of: command.name)
-                ?? { execute($0, $1, isWrite: command.isWrite, node: &$2, output: $3) })
+            directHandler(of: command.name) ?? defaultHandler(of: command))
     }
 
     /// The handler of a command that is not always an atomic command or an evaluated read.
@@ -48,26 +47,37 @@ enum DataCommands {
         }.map(\.name) + ["dump"]
     ).subtracting(["hlen", "llen", "scard", "zcard", "xlen"])
 
-    /// Executes a single-key command. A write, or a read of a collection that may be split into
-    /// separately stored chunks, runs as an atomic command (with Paxos). Any other read fetches the
-    /// value and evaluates the command locally.
-    static func execute(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, isWrite: Bool, node: inout Node,
+    /// Returns the handler of a single-key command. A write, or a read of a collection that may be
+    /// split into separately stored chunks, runs as an atomic command (with Paxos). Any other read
+    /// fetches the value and evaluates the command locally.
+    private static func defaultHandler(of definition: CommandDefinition) -> RESPCommandSpec.Handler
+    {
+        guard !definition.isWrite else { return { write($0, $1, node: &$2, output: $3) } }
+        let withoutArguments = AtomicCommand(definition.name)
+        let readsElements = elementReadCommands.contains(definition.name)
+        return { client, arguments, node, output in
+            let command =
+                arguments.count == 2
+                ? withoutArguments : AtomicCommand(named: withoutArguments.arguments[0], arguments)
+            let needsPaxos = readsElements && node.mayBeChunked(arguments[1], readBy: client.id)
+            client.submit(
+                PendingCommand(
+                    needsPaxos ? .atomic(command, key: 1) : .get,
+                    .readCommand(command, of: Key(Array(arguments[1]))), requestCount: 1),
+                arguments, node: &node, output: output)
+        }
+    }
+
+    /// Runs a write of one key as an atomic command.
+    static func write(
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) {
         let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
-        let atomicCommand = AtomicCommand(named: name, arguments)
-        let needsPaxos =
-            isWrite
-            || elementReadCommands.contains(atomicCommand.name)
-                && node.mayBeChunked(arguments[1], readBy: client.id)
-        let pendingCommand = PendingCommand(
-            needsPaxos ? .atomic(atomicCommand, key: 1) : .get,
-            isWrite
-                ? atomicCommand.writeFormat
-                : .readCommand(atomicCommand, of: Key(Array(arguments[1]))),
-            requestCount: 1)
-        client.submit(pendingCommand, arguments, node: &node, output: output)
+        let command = AtomicCommand(named: name, arguments)
+        client.submit(
+            PendingCommand(.atomic(command, key: 1), command.writeFormat, requestCount: 1),
+            arguments, node: &node, output: output)
     }
 
     /// Maximum size in bytes of a write that `writeAtomically` accepts. It leaves room for the

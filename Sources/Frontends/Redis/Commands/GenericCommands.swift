@@ -64,8 +64,7 @@ enum GenericCommands {
         output: inout IOBuffer
     ) {
         guard client.state.writeLevel == .one else {
-            return DataCommands.execute(
-                client, arguments, isWrite: true, node: &node, output: output)
+            return DataCommands.write(client, arguments, node: &node, output: output)
         }
         guard arguments.count == 3 else {
             return client.reply(&output) {
@@ -87,8 +86,7 @@ enum GenericCommands {
         output: borrowing IOBuffer
     ) {
         guard client.state.writeLevel == .one else {
-            return DataCommands.execute(
-                client, arguments, isWrite: true, node: &node, output: output)
+            return DataCommands.write(client, arguments, node: &node, output: output)
         }
         client.submit(
             PendingCommand(.expire(.never), .persisted, requestCount: 1), arguments, node: &node,

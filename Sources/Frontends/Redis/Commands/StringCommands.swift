@@ -34,8 +34,7 @@ enum StringCommands {
         output: inout IOBuffer
     ) {
         guard !SetOptions.needsAtomicCommand(arguments) else {
-            return DataCommands.execute(
-                client, arguments, isWrite: true, node: &node, output: output)
+            return DataCommands.write(client, arguments, node: &node, output: output)
         }
         do throws(RESPArgumentError) {
             let options = try SetOptions(arguments, now: node.now.wall)
