@@ -12,18 +12,10 @@ struct JSONEscapes {
     /// Finds the escapes in a text. An escaped backslash may be mistaken for the start of one.
     init(in text: UnsafeRawBufferPointer) {
         var index = 0
-        while index + 1 < text.count {
-            if index + 16 <= text.count,
-                unsafe (text.vector(at: index) .== SIMD16(repeating: UInt8(ascii: "\\"))).isEmpty
-            {
-                index += 16
-                continue
-            }
-            for position in index..<min(index + 16, text.count - 1)
-            where unsafe text[position] == UInt8(ascii: "\\") {
-                unsafe add(UnsafeRawBufferPointer(rebasing: text[(position + 1)...]))
-            }
-            index += 16
+        while true {
+            index = unsafe text.first(of: UInt8(ascii: "\\"), from: index, to: text.count) + 1
+            guard index < text.count else { return }
+            unsafe add(UnsafeRawBufferPointer(rebasing: text[index...]))
         }
     }
 

@@ -3,154 +3,151 @@
 /// The first pass counts the blocks of each trigram. `layOut` then chooses each list's encoding and
 /// position within a size budget, and the second pass writes every posting to its final place.
 /// Both passes must present the same blocks in ascending order.
-@safe struct PostingWriter: ~Copyable {
-    /// The state of one trigram, in an open-addressing hash table.
-    private struct Entry {
-        /// Zero for a free entry. No text has this trigram, because NUL is folded.
-        var trigram: UInt32 = 0
+struct PostingWriter {
+    /// A list as the first pass sees it.
+    private struct Tally {
         var count: UInt32 = 0
-        /// One more than the number of the last block that was added.
+        var deltaBytes: UInt32 = 0
+        /// One more than the number of the last block.
         var nextBlock: UInt32 = 0
-        /// The list's bytes: as deltas in the first pass, and in its encoding afterwards.
-        var length: UInt32 = 0
+    }
+
+    /// A list as the second pass sees it.
+    private struct Target {
+        var trigram = Trigram(bits: 0)
         /// The list's offset in the postings. For deltas, the offset of the next byte.
         var position: UInt32 = 0
-        var encoding = PostingList.Encoding.deltas
+        /// The words of a folded list. For deltas, one more than the number of the last block.
+        var state: UInt32 = 0
+        var encoding = PostingList.Encoding.everyBlock
     }
 
-    private static let minCapacity = 1 << 12
-    /// The table, and so the working memory, stops growing at this many entries.
-    private static let maxCapacity = 1 << 20
+    /// The number of bits that are set together. They are scattered over megabytes, and only a loop
+    /// without branches lets the processor wait for many cache misses at once.
+    private static let bitsPerFlush = 4096
 
-    private var entries: UnsafeMutablePointer<Entry>
-    private var capacity = Self.minCapacity
+    private var numbering = TrigramNumbering()
+    /// The lists of the first and second pass, by trigram number.
+    private var tallies = [Tally()]
+    private var targets: [Target] = []
     private var postings: [UInt8] = []
-    private(set) var trigramCount = 0
+    private var pendingBits: [Int] = []
+    private var pendingCount = 0
 
-    init() { unsafe entries = Self.allocate(Self.minCapacity) }
+    var trigramCount: Int { numbering.count }
 
-    deinit { unsafe entries.deallocate() }
+    /// Whether further blocks should be left unindexed, to bound the working memory.
+    var isFull: Bool { numbering.isFull }
 
-    /// Makes room for `count` more trigrams and the markers. Returns false if the segment has too
-    /// many distinct trigrams.
-    mutating func reserve(_ count: Int) -> Bool {
-        while (trigramCount + count + Trigram.markerCount) * 3 > capacity * 2 {
-            guard capacity < Self.maxCapacity else { return false }
-            grow()
-        }
-        return true
-    }
-
-    /// Counts the distinct trigrams of a block, for which `reserve` has made room.
-    mutating func count(_ trigrams: UnsafeBufferPointer<UInt32>, in block: Int) {
+    /// Counts the distinct trigrams of a block, and overwrites them.
+    mutating func count(_ trigrams: UnsafeMutableBufferPointer<UInt32>, in block: Int) {
+        unsafe numbering.number(trigrams)
+        while tallies.count <= numbering.count { tallies.append(Tally()) }
         let next = UInt32(block + 1)
-        for index in 0..<trigrams.count {
-            let trigram = unsafe trigrams[index]
-            let entry = unsafe entry(of: trigram)
-            if unsafe entry.pointee.trigram == 0 {
-                unsafe entry.pointee.trigram = trigram
-                trigramCount &+= 1
+        unsafe tallies.withUnsafeMutableBufferPointer { tallies in
+            for index in 0..<trigrams.count {
+                let number = Int(unsafe trigrams[index])
+                let tally = unsafe tallies[number]
+                let bits = 38 &- (next &- tally.nextBlock).leadingZeroBitCount
+                unsafe tallies[number] = Tally(
+                    count: tally.count &+ 1,
+                    deltaBytes: tally.deltaBytes &+ UInt32(truncatingIfNeeded: bits) / 7,
+                    nextBlock: next)
             }
-            let bits = unsafe 38 &- (next &- entry.pointee.nextBlock).leadingZeroBitCount
-            unsafe entry.pointee.length &+= UInt32(truncatingIfNeeded: bits) / 7
-            unsafe entry.pointee.count &+= 1
-            unsafe entry.pointee.nextBlock = next
         }
     }
 
     /// Chooses the most precise encodings that fit into `maxBytes` together with the dictionary,
     /// and returns the dictionary.
     mutating func layOut(blockCount: Int, maxBytes: Int) -> [UInt8] {
-        var slots: [UInt64] = []
-        var lists: [PostingSizes] = []
-        for slot in 0..<capacity where unsafe entries[slot].trigram != 0 {
-            slots.append(unsafe UInt64(entries[slot].trigram) << 32 | UInt64(slot))
-        }
-        slots.sort()
-        for slot in slots {
-            let entry = unsafe entries[Int(slot & 0xffff_ffff)]
-            lists.append(
-                PostingSizes(
-                    count: entry.count, deltaBytes: entry.length,
-                    isMarker: Trigram(bits: entry.trigram).isMarker))
+        let trigrams = numbering.sorted()
+        let lists = trigrams.map { trigram, number in
+            PostingSizes(
+                count: tallies[Int(number)].count, deltaBytes: tallies[Int(number)].deltaBytes,
+                isMarker: trigram.isMarker)
         }
         let precision = PostingSizes.precision(
             of: lists, blockCount: blockCount,
             maxBytes: maxBytes - lists.count * TrigramDictionaryWriter.typicalEntryBytes)
+        (tallies, targets) = ([], Array(repeating: Target(), count: lists.count + 1))
         var dictionary = TrigramDictionaryWriter()
-        for (slot, list) in zip(slots, lists) {
+        for ((trigram, number), list) in zip(trigrams, lists) {
             let (encoding, length) = list.encoding(blockCount: blockCount, precision: precision)
-            let trigram = UInt32(slot >> 32)
-            unsafe entries[Int(slot & 0xffff_ffff)] = Entry(
-                trigram: trigram, length: UInt32(length), position: UInt32(dictionary.postingBytes),
-                encoding: encoding)
-            dictionary.append(Trigram(bits: trigram), encoding, length: length)
+            targets[Int(number)] = Target(
+                trigram: trigram, position: UInt32(dictionary.postingBytes),
+                state: encoding == .folded ? UInt32(length / 8) : 0, encoding: encoding)
+            dictionary.append(trigram, encoding, length: length)
         }
         postings = Array(repeating: 0, count: dictionary.postingBytes)
         return dictionary.bytes
     }
 
-    /// Adds a block to the lists of its trigrams.
-    mutating func write(_ trigrams: UnsafeBufferPointer<UInt32>, in block: Int) {
-        var output: [UInt8] = []
-        swap(&output, &postings)
-        defer { swap(&output, &postings) }
-        var bytes = output.mutableSpan
-        let next = UInt32(block + 1)
-        for index in 0..<trigrams.count {
-            let trigram = unsafe trigrams[index]
-            let entry = unsafe entry(of: trigram)
-            var position = Int(unsafe entry.pointee.position)
-            switch unsafe entry.pointee.encoding {
-            case .everyBlock: break
-            case .bitmap: bytes[position &+ block >> 3] |= 1 &<< UInt8(truncatingIfNeeded: block)
-            case .folded:
-                let (word, rotation) = unsafe PostingList.fold(
-                    block >> 6, of: Trigram(bits: trigram), into: Int(entry.pointee.length) >> 3)
-                let bit = (block &+ Int(truncatingIfNeeded: rotation)) & 63
-                bytes[position &+ word &* 8 &+ bit >> 3] |= 1 &<< UInt8(truncatingIfNeeded: bit)
-            case .deltas:
-                var rest = unsafe next &- entry.pointee.nextBlock
-                while rest >= 0x80 {
-                    bytes[position] = UInt8(truncatingIfNeeded: rest) | 0x80
-                    (position, rest) = (position &+ 1, rest >> 7)
-                }
-                bytes[position] = UInt8(truncatingIfNeeded: rest)
-                unsafe entry.pointee.position = UInt32(truncatingIfNeeded: position &+ 1)
-                unsafe entry.pointee.nextBlock = next
+    /// Adds a block to the lists of its trigrams, and overwrites them.
+    mutating func write(_ trigrams: UnsafeMutableBufferPointer<UInt32>, in block: Int) {
+        unsafe numbering.number(trigrams)
+        if pendingCount + trigrams.count > pendingBits.count {
+            flush()
+            let missing = Self.bitsPerFlush + trigrams.count - pendingBits.count
+            if missing > 0 { pendingBits += repeatElement(0, count: missing) }
+        }
+        pendingCount = unsafe Self.add(
+            block, toLists: trigrams, &targets, &postings, &pendingBits, after: pendingCount)
+    }
+
+    /// Appends a block to lists of deltas, and queues the bits that it sets in other lists. Returns
+    /// the new number of queued bits.
+    private static func add(
+        _ block: Int, toLists numbers: UnsafeMutableBufferPointer<UInt32>,
+        _ targets: inout [Target],
+        _ postings: inout [UInt8], _ pendingBits: inout [Int], after pendingCount: Int
+    ) -> Int {
+        var count = pendingCount
+        var bits = pendingBits.mutableSpan
+        var lists = targets.mutableSpan
+        var bytes = postings.mutableSpan
+        for index in 0..<numbers.count {
+            let number = Int(unsafe numbers[index])
+            let list = lists[number]
+            guard list.encoding != .deltas else {
+                Self.appendDelta(to: &lists[number], block, &bytes)
+                continue
             }
+            let (word, rotation) = PostingList.fold(
+                block >> 6, of: list.trigram, into: Int(list.state))
+            let folded = word &* 64 | (block &+ Int(truncatingIfNeeded: rotation)) & 63
+            bits[count] = Int(list.position) &* 8 &+ (list.state == 0 ? block : folded)
+            count &+= list.encoding == .everyBlock ? 0 : 1
         }
+        return count
     }
 
-    /// The postings section, once every block has been written.
-    var bytes: [UInt8] { postings }
-
-    /// Returns the entry of a trigram, or the free entry where it belongs.
     @inline(__always)
-    private func entry(of trigram: UInt32) -> UnsafeMutablePointer<Entry> {
-        var slot = Int(truncatingIfNeeded: (UInt64(trigram) &* 0x9e37_79b9_7f4a_7c15) >> 44)
-        while true {
-            let entry = unsafe entries + (slot & (capacity &- 1))
-            let found = unsafe entry.pointee.trigram
-            if found == trigram || found == 0 { return unsafe entry }
-            slot &+= 1
+    private static func appendDelta(
+        to list: inout Target, _ block: Int, _ bytes: inout MutableSpan<UInt8>
+    ) {
+        var rest = UInt32(block + 1) &- list.state
+        while rest >= 0x80 {
+            bytes[Int(list.position)] = UInt8(truncatingIfNeeded: rest) | 0x80
+            (list.position, rest) = (list.position &+ 1, rest >> 7)
         }
+        bytes[Int(list.position)] = UInt8(truncatingIfNeeded: rest)
+        (list.position, list.state) = (list.position &+ 1, UInt32(block + 1))
     }
 
-    private mutating func grow() {
-        let (old, oldCapacity) = unsafe (entries, capacity)
-        capacity *= 2
-        unsafe entries = Self.allocate(capacity)
-        for slot in 0..<oldCapacity where unsafe old[slot].trigram != 0 {
-            unsafe entry(of: old[slot].trigram).pointee = old[slot]
-        }
-        unsafe old.deallocate()
+    private mutating func flush() {
+        Self.set(pendingBits[..<pendingCount], in: &postings)
+        pendingCount = 0
     }
 
-    private static func allocate(_ capacity: Int) -> UnsafeMutablePointer<Entry> {
-        let entries = UnsafeMutablePointer<Entry>.allocate(capacity: capacity)
-        unsafe entries.initialize(repeating: Entry(), count: capacity)
-        return unsafe entries
+    private static func set(_ bits: ArraySlice<Int>, in postings: inout [UInt8]) {
+        var bytes = postings.mutableSpan
+        for bit in bits { bytes[bit >> 3] |= 1 &<< UInt8(truncatingIfNeeded: bit) }
+    }
+
+    /// Returns the postings section, once every block has been written.
+    mutating func finish() -> [UInt8] {
+        flush()
+        return postings
     }
 }
 

@@ -69,7 +69,7 @@
             unsafe write($1, in: $0)
         }
         guard isWritten else { return nil }
-        parts.postings = writer.bytes
+        parts.postings = writer.finish()
         for field in [
             unsafe segment.count, parts.documents.count / TrigramIndexView.documentBytes,
             parts.slices.count / TrigramIndexView.sliceBytes, writer.trigramCount,
@@ -156,7 +156,7 @@
         let limit = max(Self.minTrigramLimit, text.count / 8 * 7)
         let distinct = buffers.collector.count
         if buffers.collector.isSaturated || buffers.collector.asciiCount > limit
-            || !writer.reserve(distinct)
+            || writer.isFull
         {
             coverage.append(.none)
         } else {
@@ -173,7 +173,7 @@
 
     /// Returns the trigrams and markers to record for the block that was collected last.
     private func trigrams(of text: UnsafeRawBufferPointer, _ coverage: Coverage)
-        -> UnsafeBufferPointer<UInt32>
+        -> UnsafeMutableBufferPointer<UInt32>
     {
         let list = unsafe buffers.trigrams
         var count = 0
@@ -188,7 +188,7 @@
             if coverage == .printable { append(.binaryMarker) }
             unsafe JSONEscapes(in: text).forEachMarker(append)
         }
-        return unsafe UnsafeBufferPointer(start: list, count: count)
+        return unsafe UnsafeMutableBufferPointer(start: list, count: count)
     }
 }
 

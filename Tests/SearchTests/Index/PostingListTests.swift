@@ -29,14 +29,17 @@ struct PostingListTests {
                 $0 == blocks - 1 || Double.random(in: 0..<1, using: &random) < density
             }
             var writer = PostingWriter()
-            let dictionary = [Self.trigram.bits].withUnsafeBufferPointer { trigrams in
-                for number in numbers { writer.count(trigrams, in: number) }
-                let dictionary = writer.layOut(blockCount: blocks, maxBytes: maxBytes)
-                for number in numbers { writer.write(trigrams, in: number) }
-                return dictionary
+            for number in numbers {
+                var trigrams = [Self.trigram.bits]
+                trigrams.withUnsafeMutableBufferPointer { writer.count($0, in: number) }
+            }
+            let dictionary = writer.layOut(blockCount: blocks, maxBytes: maxBytes)
+            for number in numbers {
+                var trigrams = [Self.trigram.bits]
+                trigrams.withUnsafeMutableBufferPointer { writer.write($0, in: number) }
             }
             let encoding = try #require(PostingList.Encoding(rawValue: dictionary[13] & 3))
-            let bytes = writer.bytes
+            let bytes = writer.finish()
             let found = try #require(Self.read(encoding, bytes, blocks: blocks))
             #expect(Set(found).isSuperset(of: numbers))
             if maxBytes == 0 {
