@@ -134,6 +134,14 @@ struct PrefixListingTests {
         #expect(pages.count <= 2 + Self.names(with: query.prefix).count / query.count)
     }
 
+    @Test("a lookup fills every page with a thousand keys, even if COUNT is lower")
+    func largePages() throws {
+        let fixture = try Fixture()
+        fixture.index()
+        let pages = try fixture.scan("MATCH t7:* COUNT 10")
+        #expect(pages.count <= 3 && pages.joined().sorted() == Self.names(with: "t7:"))
+    }
+
     @Test("a wide prefix reads hardly more records than there are, and obeys COUNT")
     func wide() throws {
         let fixture = try Fixture()

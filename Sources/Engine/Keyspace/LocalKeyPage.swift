@@ -48,8 +48,10 @@ struct LocalKeyPage {
     ) -> UInt64? {
         let first = KeyHash(bits: start).partition
         let partitions = Partition.all[...Int(last.number)].dropFirst(Int(first.number))
-        let found =
-            start == ScanCursor.start(of: first) ? lookUp(partitions.count, in: store) : nil
+        // The last pages of a SCAN have the budget of the first, so that they are as large.
+        let isOpenEnded = first < last && last == Partition.all.last
+        let span = isOpenEnded ? Partition.count : partitions.count
+        let found = start == ScanCursor.start(of: first) ? lookUp(span, in: store) : nil
         for partition in partitions where covers(partition) {
             let position = max(start, ScanCursor.start(of: partition))
             guard position == start || !isFull else { return position }
