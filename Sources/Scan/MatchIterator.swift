@@ -93,7 +93,7 @@ struct MatchIterator {
                 }
             } else if segmentCount < scanner.task.snapshot.count {
                 addRuns(&scanner)
-                if segmentCount % 16 == 0, poll() { return false }
+                if poll() { return false }
             } else {
                 if scanner.seeksChunks {
                     runs.append(Run(segment: 0, matches: scanner.takeRoots()))

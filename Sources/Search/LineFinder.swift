@@ -18,6 +18,8 @@ struct LineFinder: Sendable {
     private let endsLinesWithCRLF: Bool
     /// Whether the pattern is empty, and so matches at every offset.
     private let isEmptyPattern: Bool
+    /// Whether the query has a JSON path. An empty pattern then only means that it has no pattern.
+    private let hasJSONPath: Bool
     private let maxMatchLength: Int?
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
@@ -67,6 +69,7 @@ struct LineFinder: Sendable {
     init(_ query: GrepQuery) throws(PatternError) {
         let syntax = try PatternParser.syntax(of: query)
         endsLinesWithCRLF = query.options.endsLinesWithCRLF
+        hasJSONPath = query.filter.jsonPath != nil
         isEmptyPattern =
             !syntax.hasAssertions && syntax.maxMatchLength == 0
             && RequiredLiterals(syntax).exact == [.empty]
@@ -283,6 +286,7 @@ struct LineFinder: Sendable {
             return
         }
         if isEmptyPattern {
+            if hasJSONPath { return }
             // The ranges of the previous line differ only in their number.
             while spans.count <= end - start { spans.append(spans.count..<spans.count) }
             spans.removeLast(spans.count - (end - start + 1))

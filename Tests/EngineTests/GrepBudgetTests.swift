@@ -65,9 +65,8 @@ struct GrepBudgetTests {
         fixture.indexAll()
         let snapshot = fixture.snapshot(withIndex: true)
         var query = GrepQuery("word1\\d")
-        query.limit = 4000
         let all = try SearchFixture.run(query, snapshot).hits
-        query.maxBytes = 100_000
+        (query.limit, query.maxBytes) = (4000, 100_000)
         let (hits, last) = try SearchFixture.report(query, snapshot)
         #expect(last.state == .byteLimitReached)
         #expect((1..<200).contains(hits.count))

@@ -46,6 +46,7 @@ struct ScanWorkTests {
             let (hits, work) = try SearchFixture.run(query, fixture.snapshot(withIndex: true))
             #expect(try hits.count == Self.count / 100 && hits == fixture.expected(query))
             #expect(work.documents < Self.count / 5)
+            #expect(hits.allSatisfy { $0.matches == (query.pattern.isEmpty ? 0 : 1) })
         }
     }
 

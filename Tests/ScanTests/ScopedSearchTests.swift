@@ -86,8 +86,9 @@ struct ScopedSearchTests {
         }
         var reports: [SearchResultBatch] = []
         while scheduler.hasWork { reports += scheduler.advance(clock: { now }) }
+        let counts = (0..<3).map { id in reports.filter { $0.id == id }.flatMap(\.hits).count }
+        #expect(counts == [10, 40, 10])
         reports = reports.filter(\.state.isFinal).sorted { $0.id < $1.id }
-        #expect(reports.map(\.hits.count) == [10, 40, 10])
         #expect(reports.map(\.isShared) == [false, false, true])
     }
 }

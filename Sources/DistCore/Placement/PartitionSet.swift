@@ -1,6 +1,7 @@
 /// A set of partitions, stored as a 128-byte bitmap.
 package struct PartitionSet: Hashable, Sendable {
-    private var words = [UInt64](repeating: 0, count: Partition.count / 64)
+    /// One bit for each partition, the first in the lowest bit of the first word.
+    package private(set) var words = [UInt64](repeating: 0, count: Partition.count / 64)
 
     package init() {}
 

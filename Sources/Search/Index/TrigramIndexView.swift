@@ -61,22 +61,40 @@ package struct TrigramIndexView: Sendable {
         from range: inout Range<Int>, among candidates: BlockSet, in partitions: PartitionSet,
         limit: Int, into found: inout [IndexedDocument]
     ) {
+        let owned = partitions.words
         var next = range.lowerBound
         let end = min(range.upperBound, documentCount)
-        while found.count < limit {
-            guard next < end, let number = candidates.first(in: next..<end) else {
-                next = range.upperBound
-                break
+        while next < end, found.count < limit {
+            let (first, last) = (next & ~63, min(end, (next | 63) + 1))
+            var members = candidates.words[next >> 6] & UInt64.max << UInt64(next - first)
+            members &= UInt64.max >> UInt64(64 - (last - first))
+            // A branch on each document's partition would be mispredicted too often.
+            var wanted: UInt64 = 0
+            while members != 0 {
+                let bit = members.trailingZeroBitCount
+                let partition = attributes(of: first &+ bit).bits & 1023
+                let isOwned = owned[Int(partition >> 6)] &>> UInt64(partition) & 1
+                wanted |= isOwned &<< UInt64(truncatingIfNeeded: bit)
+                members &= members &- 1
             }
-            next = number + 1
-            let row = number * Self.documentBytes
-            let attributes = DocumentAttributes(bits: UInt16(documentTable.uint32(row + 2) >> 16))
-            let offset = documentTable.uint32(row)
-            guard partitions.contains(attributes.partition), offset < segmentBytes else { continue }
-            found.append(
-                IndexedDocument(number: UInt32(number), offset: offset, attributes: attributes))
+            while wanted != 0, found.count < limit {
+                let number = first + wanted.trailingZeroBitCount
+                wanted &= wanted &- 1
+                guard let offset = document(number) else { continue }
+                found.append(
+                    IndexedDocument(
+                        number: UInt32(number), offset: UInt32(offset),
+                        attributes: attributes(of: number)))
+            }
+            next = wanted == 0 ? last : first + wanted.trailingZeroBitCount
         }
-        range = next..<range.upperBound
+        range = (next < end ? next : range.upperBound)..<range.upperBound
+    }
+
+    @inline(__always)
+    private func attributes(of document: Int) -> DocumentAttributes {
+        let bits = documentTable.uint32(document &* Self.documentBytes &+ 2) >> 16
+        return DocumentAttributes(bits: UInt16(truncatingIfNeeded: bits))
     }
 
     /// Returns the blocks that hold the slices of a document.
