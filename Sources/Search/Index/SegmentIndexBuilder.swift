@@ -17,7 +17,8 @@
     /// A block may have this many distinct trigrams, or seven eighths of its bytes if that is more.
     /// Beyond that limit the data has high entropy, and postings would exclude nothing.
     private static let minTrigramLimit = 2048
-    /// A block is binary if more than one of this many bytes is not valid UTF-8.
+    /// A block that is too small for that test counts as binary if more than one of this many bytes
+    /// is not valid UTF-8.
     private static let bytesPerInvalidByte = 32
     /// The number of bytes indexed between calls to `shouldStop`.
     private static let checkInterval = 256 << 10
@@ -160,7 +161,9 @@
         {
             coverage.append(.none)
         } else {
-            let isBinary = buffers.collector.invalidBytes * Self.bytesPerInvalidByte > text.count
+            let isBinary =
+                text.count < 2 * Self.minTrigramLimit
+                && buffers.collector.invalidBytes * Self.bytesPerInvalidByte > text.count
             coverage.append(isBinary || distinct > limit ? .printable : .full)
         }
         unsafe writer.count(trigrams(of: text, coverage[block]), in: block)
