@@ -21,7 +21,8 @@ struct CompletionBatchTests {
         -> CompletionBatch?
     {
         let reply = PendingCall.Reply(result: .success(.members([])), connection: 7)
-        var completed: [Completion] = calls.map { ($0, reply) }
+        for call in calls { call.finish(with: reply) }
+        var completed = calls
         return batches.resume(&completed, submissions, at: .start)
     }
 
@@ -45,12 +46,6 @@ struct CompletionBatchTests {
         return calls.count
     }
 
-    /// Returns whether the call already had its reply, which a later one cannot replace.
-    private func wasCompleted(_ call: PendingCall) async -> Bool {
-        call.complete(PendingCall.Reply(result: .failure(.taskCancelled)))
-        return await call.reply().connection == 7
-    }
-
     @Test("the next calls of callers that were resumed together wake the event loop once")
     func together() async throws {
         var batches = CompletionBatches()
@@ -59,7 +54,7 @@ struct CompletionBatchTests {
         submit(3)
         #expect(try drainIfWoken() == nil)
         await batch?.run()
-        for call in calls { #expect(await wasCompleted(call)) }
+        for call in calls { #expect(call.isComplete) }
         #expect(try drainIfWoken() == 3)
         submit(1)
         #expect(try drainIfWoken() == 1)
@@ -68,14 +63,24 @@ struct CompletionBatchTests {
     }
 
     @Test("a single caller is resumed at once, and its next call is not deferred")
-    func single() async throws {
+    func single() throws {
         var batches = CompletionBatches()
         let call = Self.call()
         let batch = complete([call], in: &batches)
         #expect(batch == nil)
-        #expect(await wasCompleted(call))
+        #expect(call.isComplete)
         submit(1)
         #expect(try drainIfWoken() == 1)
+    }
+
+    @Test("a caller is resumed once when two threads complete its call as it starts to wait")
+    func racingCompletions() async {
+        for number in 1...2000 as ClosedRange<UInt64> {
+            let call = Self.call()
+            call.finish(with: .init(result: .success(.members([])), connection: number))
+            for _ in 0..<2 { Task.detached { call.complete() } }
+            #expect(await call.reply().connection == number)
+        }
     }
 
     @Test("a full batch of calls is sent before all callers have run")
@@ -103,7 +108,7 @@ struct CompletionBatchTests {
     }
 
     @Test("a busy thread pool delays replies and calls for a limited time, and keeps batching")
-    func busy() async throws {
+    func busy() throws {
         var batches = CompletionBatches()
         let calls = [Self.call(), Self.call()]
         _ = complete(calls, in: &batches)
@@ -112,7 +117,7 @@ struct CompletionBatchTests {
             #expect(try drainIfWoken() == nil)
             #expect(batches.nextDeadline == deadline)
             batches.update(at: deadline)
-            for call in calls { #expect(await wasCompleted(call)) }
+            for call in calls { #expect(call.isComplete) }
             #expect(try drainIfWoken() == 2)
         }
     }
@@ -123,7 +128,7 @@ struct CompletionBatchTests {
         let calls = [Self.call(), Self.call()]
         let blocked = complete(calls, in: &batches)
         batches.update(at: .start + CompletionBatch.stallTimeout)
-        for call in calls { #expect(await wasCompleted(call)) }
+        for call in calls { #expect(call.isComplete) }
         #expect(batches.nextDeadline == .distantFuture)
         _ = try drainIfWoken()
         submit(1)
@@ -132,7 +137,7 @@ struct CompletionBatchTests {
         let later = [Self.call(), Self.call()]
         let bypassed = complete(later, in: &batches)
         #expect(bypassed == nil)
-        for call in later { #expect(await wasCompleted(call)) }
+        for call in later { #expect(call.isComplete) }
 
         await blocked?.run()
         batches.update(at: deadline)

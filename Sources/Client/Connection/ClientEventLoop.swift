@@ -45,7 +45,7 @@ final class ClientEventLoop: @unchecked Sendable {
     var writer = MsgpackWriter()
     /// The calls completed in this loop iteration. They are resumed together after the output has
     /// been flushed, so that the callers' threads are woken only once.
-    @safe @exclusivity(unchecked) var completed: [Completion] = []
+    @safe @exclusivity(unchecked) var completed: [PendingCall] = []
     @safe @exclusivity(unchecked) private var completionBatches = CompletionBatches()
     /// The calls to route or reroute before the next poll.
     var backlog: [PendingCall] = []
@@ -239,7 +239,7 @@ final class ClientEventLoop: @unchecked Sendable {
         for call in backlog { finish(call, failure) }
         links = [:]
         completionBatches.abandonAll()
-        completed.resumeCallers()
+        for call in completed { call.complete() }
         completed = []
     }
 }

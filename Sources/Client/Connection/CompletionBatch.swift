@@ -2,23 +2,15 @@ import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// A finished call and the reply for its caller.
-typealias Completion = (call: PendingCall, reply: PendingCall.Reply)
-
-extension [Completion] {
-    /// Hands each reply to its caller. Repeating this has no effect.
-    func resumeCallers() { for (call, reply) in self { call.complete(reply) } }
-}
-
 /// Calls that completed together. Their callers are resumed together, and the calls that they make
 /// next are sent together (design decision 0094).
 ///
 /// The first of those calls would otherwise wake the event loop, which can preempt the remaining
 /// callers and send that call alone, at the cost of a system call and a wakeup for every owner.
 final class CompletionBatch: Sendable {
-    /// The number of waiting calls that are sent without waiting for more. Larger batches save
-    /// little, and leave the nodes idle while the callers run.
-    static let maxDeferredCalls = 32
+    /// The number of waiting calls that are sent without waiting for more: one full frame. Larger
+    /// batches would leave the nodes idle while the callers run.
+    static let maxDeferredCalls = ClientRequestBatcher.maxItems
     /// The longest time for which a reply or a call waits for `run`.
     static let maxDelay = Duration.milliseconds(2)
     /// The time without `run` after which the thread pool counts as blocked. A pool that is only
@@ -26,16 +18,16 @@ final class CompletionBatch: Sendable {
     static let stallTimeout = Duration.milliseconds(50)
 
     fileprivate let createdAt: Instant
-    private let completions: [Completion]
+    private let calls: [PendingCall]
     private let submissions: Mailbox<PendingCall>
     private let isDeferring = Atomic(true)
     private let didResume = Atomic(false)
     private let didRun = Atomic(false)
 
     fileprivate init(
-        _ completions: [Completion], _ submissions: Mailbox<PendingCall>, at now: Instant
+        _ calls: [PendingCall], _ submissions: Mailbox<PendingCall>, at now: Instant
     ) {
-        self.completions = completions
+        self.calls = calls
         self.submissions = submissions
         createdAt = now
         submissions.deferWakeups()
@@ -60,7 +52,7 @@ final class CompletionBatch: Sendable {
 
     private func resumeCallers() {
         guard !didResume.load(ordering: .acquiring) else { return }
-        completions.resumeCallers()
+        for call in calls { call.complete() }
         didResume.store(true, ordering: .releasing)
     }
 
@@ -86,11 +78,11 @@ struct CompletionBatches {
 
     /// Empties `completed`, and either resumes the callers or returns a batch for a task to run.
     mutating func resume(
-        _ completed: inout [Completion], _ submissions: Mailbox<PendingCall>, at now: Instant
+        _ completed: inout [PendingCall], _ submissions: Mailbox<PendingCall>, at now: Instant
     ) -> CompletionBatch? {
         defer { completed.removeAll(keepingCapacity: true) }
         guard completed.count > 1, abandoned == nil else {
-            completed.resumeCallers()
+            for call in completed { call.complete() }
             return nil
         }
         let batch = CompletionBatch(completed, submissions, at: now)

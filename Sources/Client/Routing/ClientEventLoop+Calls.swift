@@ -199,10 +199,10 @@ extension ClientEventLoop {
     func finish(_ call: PendingCall, _ reply: PendingCall.Reply) {
         detach(call)
         if case .done = call.stage { return }
-        call.stage = .done
         var reply = reply
         reply.time = clusterTime
-        completed.append((call, reply))
+        call.finish(with: reply)
+        completed.append(call)
         if call === refreshCall { handleRefreshResult(reply.result) }
     }
 

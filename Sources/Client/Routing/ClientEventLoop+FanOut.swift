@@ -68,11 +68,12 @@ extension ClientEventLoop {
         let size = FrameHeader.size + ReadMessage.headerSize + key.bytes.count
         guard let order = order(of: group, taking: size, level) else { return false }
         let fanOut = registerFanOut(call, key, order.links)
-        fanOut.read = ReadCoordinator(owners: order.ids, level: level, atLeast: atLeast ?? .zero)
-        for request in fanOut.read?.start() ?? [] {
-            sendRead(of: fanOut, wantsValue: request.wantsValue)
-        }
-        scheduleHedge(of: fanOut)
+        var read = ReadCoordinator(owners: order.ids, level: level, atLeast: atLeast ?? .zero)
+        fanOut.hasMinimumVersion = read.atLeast != .zero
+        for request in read.start() { sendRead(of: fanOut, wantsValue: request.wantsValue) }
+        fanOut.startedAt = now
+        if read.canHedge { scheduleHedge(of: fanOut) }
+        fanOut.read = consume read
         return true
     }
 
@@ -149,7 +150,7 @@ extension ClientEventLoop {
         guard link.supportsBatches, key.count <= ClientRequestBatcher.maxItemSize,
             // A read with a minimum version is not batched: a batched reply cannot say whether that
             // version was deleted.
-            fanOut.read?.atLeast == .zero
+            !fanOut.hasMinimumVersion
         else {
             link.connection?.output.appendRead(
                 header(.read, of: fanOut), wantsValue: wantsValue, key: key)

@@ -3,8 +3,7 @@ import GrepvineDistCore
 /// Hedged reads: a read that exceeds the owners' tail latency is sent to one more owner (rule R3).
 extension ClientEventLoop {
     func scheduleHedge(of fanOut: FanOutRequest) {
-        fanOut.startedAt = now
-        guard configuration.hedgesReads, fanOut.read?.canHedge == true else { return }
+        guard configuration.hedgesReads else { return }
         hedgeBudget.recordRequest()
         var tailNanoseconds: Int64 = 0
         for index in 0..<fanOut.sentCount {

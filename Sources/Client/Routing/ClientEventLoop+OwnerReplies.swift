@@ -44,10 +44,7 @@ extension ClientEventLoop {
         if let began = fanOut.startedAt { link.tailLatency.record(now - began) }
         guard let reply = reply(fanOut.wantsValue(of: index)) else { return fallBack(fanOut) }
         observe(reply.version.clock.rawValue)
-        guard fanOut.read?.clientMayCount(reply) == true else { return fallBack(fanOut) }
-        guard let owner = fanOut.read?.owners[index],
-            let step = fanOut.read?.receive(reply, from: owner)
-        else { return }
+        guard let step = fanOut.read?.count(reply, at: index) else { return fallBack(fanOut) }
         proceed(fanOut, step)
     }
 
@@ -149,5 +146,13 @@ extension ClientEventLoop {
         }
         call.stage = .unrouted
         backlog.append(call)
+    }
+}
+
+extension ReadCoordinator {
+    /// Counts the reply of the owner at `index`, or returns nil if a client may not count it. One
+    /// mutating call works in place, whereas each query would copy the state machine.
+    fileprivate mutating func count(_ reply: ReplicaReadReply, at index: Int) -> Step? {
+        clientMayCount(reply) ? receive(reply, from: owners[index]) : nil
     }
 }

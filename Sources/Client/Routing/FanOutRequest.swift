@@ -35,6 +35,8 @@ final class FanOutRequest {
     /// True if a retry may give the write a new version, because no QUORUM read can ever find the
     /// current one.
     var mayUseNewVersion = false
+    /// True for a read with a minimum version.
+    @safe @exclusivity(unchecked) var hasMinimumVersion = false
     /// The number of owners contacted so far, which form a prefix of `links`.
     @safe @exclusivity(unchecked) private(set) var sentCount = 0
 

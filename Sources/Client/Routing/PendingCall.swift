@@ -1,11 +1,11 @@
 import GrepvineDistCore
-import GrepvineTransport
 import Synchronization
 
 /// A request in progress: its target, deadline, retry state and eventual reply.
-final class PendingCall: @unchecked Sendable {
-    // Sendable: `state` is guarded by the lock, `cancelled` is atomic, and the other mutable
-    // properties are accessed only by the dispatcher thread.
+@safe final class PendingCall: @unchecked Sendable {
+    // Sendable: `result` and `waiter` are each written once, before their bit in `handover` is set,
+    // and read only after it. `cancelled` is atomic, and the other mutable properties are accessed
+    // only by the dispatcher thread.
 
     /// The nodes that may receive a request.
     enum Target: Hashable {
@@ -27,16 +27,15 @@ final class PendingCall: @unchecked Sendable {
         var time: WallTime?
     }
 
-    /// The handover of the reply from the dispatcher thread to the waiting task.
-    private enum State {
-        case pending
-        case awaited(CheckedContinuation<Reply, Never>)
-        case done(Reply)
+    /// The bits of `handover`. The side that sets the second one resumes the waiting task.
+    private enum Handover {
+        static let completed: UInt8 = 1
+        static let awaited: UInt8 = 2
     }
 
     /// The request to send. A retried write reuses the version of an attempt that may have been
     /// applied (rule W4), until that attempt turns out to have had no effect.
-    private(set) var request: Request
+    @safe @exclusivity(unchecked) private(set) var request: Request
     /// True if the client, not the application, made the write reuse an earlier attempt's version.
     private var isAutomaticRetry = false
     let target: Target
@@ -45,8 +44,9 @@ final class PendingCall: @unchecked Sendable {
     /// True for the client's own requests, such as a topology refresh, which are exempt from
     /// `maxInFlight`.
     let isInternal: Bool
-    private let lock = Lock()
-    private var state = State.pending
+    private let handover = Atomic<UInt8>(0)
+    @safe @exclusivity(unchecked) private var result: Reply?
+    @safe @exclusivity(unchecked) private var waiter: UnsafeContinuation<Void, Never>?
     private let cancelled = Atomic(false)
 
     // Accessed only by the dispatcher thread.
@@ -56,12 +56,12 @@ final class PendingCall: @unchecked Sendable {
     /// The connection failures of the tried nodes that could not be reached.
     var connectionFailures: [Failure] = []
     /// Whether the client may still send this call directly to the replicas and count the quorum.
-    var mayFanOut = true
+    @safe @exclusivity(unchecked) var mayFanOut = true
     /// The timestamp of an earlier attempt that an owner may have stored. The next attempt must use
     /// a higher one.
     var timestampFloor: HybridTimestamp?
     /// The number of times the request has been written to a connection.
-    var sendCount = 0
+    @safe @exclusivity(unchecked) var sendCount = 0
     /// The most recent failure, which is reported if no attempts remain.
     var lastFailure: Failure?
 
@@ -95,32 +95,32 @@ final class PendingCall: @unchecked Sendable {
 
     func markCancelled() { cancelled.store(true, ordering: .releasing) }
 
-    /// Stores the reply and resumes the waiting task. Only the first reply has an effect.
-    func complete(_ reply: Reply) {
-        let waiter = lock.withLock { () -> CheckedContinuation<Reply, Never>? in
-            switch state {
-            case .done: return nil
-            case .pending:
-                state = .done(reply)
-                return nil
-            case .awaited(let waiter):
-                state = .done(reply)
-                return waiter
-            }
-        }
-        waiter?.resume(returning: reply)
+    /// Whether the caller may take the reply.
+    var isComplete: Bool { handover.load(ordering: .acquiring) & Handover.completed != 0 }
+
+    /// Ends the call. The caller receives the first such reply after `complete`.
+    func finish(with reply: Reply) {
+        stage = .done
+        if result == nil { result = reply }
+    }
+
+    /// Resumes the caller of a finished call. Any thread may call this, and more than once.
+    func complete() {
+        let earlier = handover.bitwiseOr(Handover.completed, ordering: .acquiringAndReleasing)
+        if earlier.oldValue == Handover.awaited { unsafe waiter?.resume() }
     }
 
     /// Waits for the reply. At most one task may wait at a time.
     func reply() async -> Reply {
-        await withCheckedContinuation { waiter in
-            let ready = lock.withLock { () -> Reply? in
-                if case .done(let reply) = state { return reply }
-                state = .awaited(waiter)
-                return nil
+        if !isComplete {
+            unsafe await withUnsafeContinuation { continuation in
+                waiter = unsafe continuation
+                let earlier = handover.bitwiseOr(Handover.awaited, ordering: .acquiringAndReleasing)
+                if earlier.oldValue == Handover.completed { unsafe continuation.resume() }
             }
-            if let ready { waiter.resume(returning: ready) }
         }
+        guard let result else { preconditionFailure("a call was completed without a reply") }
+        return result
     }
 }
 
