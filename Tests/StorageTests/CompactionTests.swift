@@ -41,7 +41,7 @@ struct CompactionTests {
 
     @Test("the tombstones of replaced chunks are not moved again and again")
     func chunkTombstones() {
-        let store = TestStore(segmentSize: 64 << 10, pageLines: 32)
+        let store = TestStore(segmentSize: 64 << 10, memoryLimit: 64 << 20, pageLines: 32)
         let text = [UInt8](repeating: 120, count: 4000)
         for number in 1...2000 as ClosedRange<UInt64> {
             let key = InternalKey.chunk(Array("\(number)".utf8), of: "hash")

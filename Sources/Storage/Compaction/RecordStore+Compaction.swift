@@ -228,14 +228,19 @@ extension RecordStore {
             return convertToTombstone(record, slot)
         }
         // Each change to a large collection leaves a chunk's tombstone, which outlives many chunks.
-        // Among new records it would be moved again and again. Under a memory limit, a further open
-        // segment would take space from records.
-        if record.isTombstone, configuration.memoryLimit == nil, InternalKey.contains(record.key),
-            segmentLog?.isOutOfSpace != true, move(record, slot, to: .unspillable)
+        // Among new records it would be moved again and again.
+        if record.isTombstone, InternalKey.contains(record.key), canSpareOpenSegment,
+            move(record, slot, to: .unspillable)
         {
             return true
         }
         return move(record, slot, to: segments.states[from.segment].queue, mayUseReserve: true)
+    }
+
+    /// Whether a further open segment takes no memory or log space that records need.
+    private var canSpareOpenSegment: Bool {
+        allocatedBytes < (configuration.memoryLimit ?? .max) / 2 && !configuration.evictsOrSpills
+            && segmentLog?.isOutOfSpace != true
     }
 
     /// Copies a record, or the in-memory stub of a spilled one, to the open segment of `queue` and
