@@ -115,9 +115,6 @@ struct PaxosBatchTests {
         _ = cluster.call([["SET", "k", "41"]])
         cluster.delayed = (from: 1, to: 0)
         #expect(cluster.call([["INCR", "k"]]).reply == "")
-        // The prepare for the first node is delayed too, so the proposer turns to the third.
-        cluster.advance(.milliseconds(600))
-        #expect(cluster.call([]).reply == "")
         #expect(cluster.value(of: "k", at: 2) == "42")
         cluster.isolated = [1]
         let first = cluster.nodes[0]

@@ -10,7 +10,7 @@
 package struct PaxosPromises: Sendable {
     /// The promise on one key.
     private struct Promise {
-        let key: Key
+        var key: Key
         let hash: KeyHash
         var ballot: Version
         let grantedAt: Instant
@@ -25,6 +25,7 @@ package struct PaxosPromises: Sendable {
         /// True if a proposer that lost this promise to a higher ballot must no longer write,
         /// because a write arrived that it has not read.
         var isInvalidated = false
+        var isOpen = true
 
         /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
         /// more than two.
@@ -39,8 +40,9 @@ package struct PaxosPromises: Sendable {
     private static let promisesPerScanPause = 10_000
 
     private var index = SlotIndex()
-    /// The promises, by their slot in `index`.
-    private var slots: [Promise?] = []
+    /// The promises, by their slot in `index`. An optional would be copied to read one field, so a
+    /// slot that is not in use holds a promise that is not open.
+    private var slots: [Promise] = []
     /// The highest ballot ever promised, per hash bucket of keys.
     private var highestBallots: [HybridTimestamp] = []
     /// The keys whose promise has ended, for prepares that wait. The caller removes the entries.
@@ -55,7 +57,7 @@ package struct PaxosPromises: Sendable {
 
     package var count: Int { index.count }
 
-    private var promises: some Sequence<Promise> { slots.lazy.compactMap { $0 } }
+    private var promises: some Sequence<Promise> { slots.lazy.filter(\.isOpen) }
 
     /// All open promises, ordered by key and then by ascending ballot.
     package var all: [(key: Key, ballot: Version, transaction: CommitRecord.ID?)] {
@@ -67,12 +69,12 @@ package struct PaxosPromises: Sendable {
 
     /// The ballot promised for the key, if any. Writes with a lower version are rejected.
     package func ballot(of hash: KeyHash) -> Version? {
-        index.slot(of: hash.bits).flatMap { slots[$0]?.ballot }
+        index.slot(of: hash.bits).map { slots[$0].ballot }
     }
 
     /// The transaction that holds the key's promise, if any.
     package func transaction(of hash: KeyHash) -> CommitRecord.ID? {
-        index.slot(of: hash.bits).flatMap { slots[$0]?.transaction }
+        index.slot(of: hash.bits).flatMap { slots[$0].transaction }
     }
 
     /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
@@ -99,9 +101,10 @@ package struct PaxosPromises: Sendable {
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID? = nil,
         now: Instant
     ) -> Bool {
-        if let slot = index.slot(of: hash.bits), let held = slots[slot]?.ballot {
+        if let slot = index.slot(of: hash.bits) {
+            let held = slots[slot].ballot
             guard held < ballot else { return held == ballot }
-            guard slots[slot]?.transaction == nil else { return false }
+            guard slots[slot].transaction == nil else { return false }
         } else if count >= Self.maxPromises {
             return false
         }
@@ -114,20 +117,23 @@ package struct PaxosPromises: Sendable {
         _ ballot: Version, _ key: Key, _ hash: KeyHash, for transaction: CommitRecord.ID?,
         now: Instant
     ) {
-        let slot = index.slot(of: hash.bits) ?? index.insert(hash.bits)
-        if slot == slots.count { slots.append(nil) }
-        slots[slot] = Promise(
+        let held = index.slot(of: hash.bits)
+        let promise = Promise(
             key: key, hash: hash, ballot: ballot, grantedAt: now, lastReported: now,
-            transaction: transaction, preempted: slots[slot]?.preemptedAfterTakeover ?? [])
+            transaction: transaction,
+            preempted: held.map { slots[$0].preemptedAfterTakeover } ?? [])
+        let slot = held ?? index.insert(hash.bits)
+        if slot == slots.count { slots.append(promise) } else { slots[slot] = promise }
         recordHighest(ballot, of: hash)
     }
 
     /// Detaches a transaction that can no longer commit from its promises. Higher ballots can then
     /// preempt them, and `overdue` reports them for cleanup at once.
     package mutating func clearIntents(of transaction: CommitRecord.ID) {
-        for slot in slots.indices where slots[slot]?.transaction == transaction {
-            slots[slot]?.transaction = nil
-            slots[slot]?.lastReported = .start
+        for slot in slots.indices where slots[slot].isOpen && slots[slot].transaction == transaction
+        {
+            slots[slot].transaction = nil
+            slots[slot].lastReported = .start
         }
     }
 
@@ -167,11 +173,11 @@ package struct PaxosPromises: Sendable {
     /// Ends the key's promises for `ballot` and all lower ballots, after that ballot's proposer has
     /// written.
     package mutating func end(upTo ballot: Version, of hash: KeyHash) {
-        guard let slot = index.slot(of: hash.bits), let held = slots[slot]?.ballot else { return }
-        if held <= ballot {
+        guard let slot = index.slot(of: hash.bits) else { return }
+        if slots[slot].ballot <= ballot {
             remove(hash)
         } else {
-            slots[slot]?.preempted.removeAll { $0 <= ballot }
+            slots[slot].preempted.removeAll { $0 <= ballot }
         }
     }
 
@@ -180,8 +186,8 @@ package struct PaxosPromises: Sendable {
     /// the write and must no longer write.
     package mutating func recordReadRepair(_ version: Version, of hash: KeyHash) {
         guard let slot = index.slot(of: hash.bits) else { return }
-        if let earlier = slots[slot]?.preempted.last, version < earlier {
-            slots[slot]?.isInvalidated = true
+        if let earlier = slots[slot].preempted.last, version < earlier {
+            slots[slot].isInvalidated = true
         }
     }
 
@@ -189,15 +195,16 @@ package struct PaxosPromises: Sendable {
     /// that it last preempted, if any. If that ballot's proposer has missed a write, the promise is
     /// marked overdue instead, so an owner soon ends it by rewriting the key's current value.
     package mutating func release(_ ballot: Version, of hash: KeyHash) {
-        guard let slot = index.slot(of: hash.bits), let promise = slots[slot] else { return }
+        guard let slot = index.slot(of: hash.bits) else { return }
+        let promise = slots[slot]
         if promise.ballot != ballot {
-            if !promise.preempted.isEmpty { slots[slot]?.preempted.removeAll { $0 == ballot } }
+            if !promise.preempted.isEmpty { slots[slot].preempted.removeAll { $0 == ballot } }
         } else if promise.isInvalidated, !promise.preempted.isEmpty {
-            slots[slot]?.lastReported = .start
+            slots[slot].lastReported = .start
         } else if let earlier = promise.preempted.last {
-            slots[slot]?.ballot = earlier
-            slots[slot]?.preempted.removeLast()
-            slots[slot]?.transaction = nil
+            slots[slot].ballot = earlier
+            slots[slot].preempted.removeLast()
+            slots[slot].transaction = nil
             freed.append(hash)
         } else {
             remove(hash)
@@ -213,7 +220,7 @@ package struct PaxosPromises: Sendable {
     private mutating func remove(_ hash: KeyHash) {
         guard let slot = index.slot(of: hash.bits) else { return }
         index.remove(hash.bits, slot: slot)
-        slots[slot] = nil
+        (slots[slot].isOpen, slots[slot].key) = (false, Key([]))
         freed.append(hash)
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
@@ -231,11 +238,12 @@ package struct PaxosPromises: Sendable {
         var abandoned: [(since: Instant, hash: KeyHash, slot: Int)] = []
         var transactions: Set<CommitRecord.ID> = []
         for slot in slots.indices {
-            guard let since = slots[slot]?.lastReported, since <= time, let promise = slots[slot]
-            else { continue }
+            let since = slots[slot].lastReported
+            guard slots[slot].isOpen, since <= time else { continue }
+            let promise = slots[slot]
             if let transaction = promise.transaction {
                 transactions.insert(transaction)
-                slots[slot]?.lastReported = now
+                slots[slot].lastReported = now
             } else {
                 abandoned.append((since, promise.hash, slot))
             }
@@ -243,8 +251,8 @@ package struct PaxosPromises: Sendable {
         abandoned.sort { ($0.since, $0.hash) < ($1.since, $1.hash) }
         var keys: [Key] = []
         for (_, _, slot) in abandoned.prefix(Self.maxOverdueKeys) {
-            slots[slot]?.lastReported = now
-            if let key = slots[slot]?.key { keys.append(key) }
+            slots[slot].lastReported = now
+            keys.append(slots[slot].key)
         }
         return (keys.sorted(), transactions.sorted { $0.ballot < $1.ballot })
     }

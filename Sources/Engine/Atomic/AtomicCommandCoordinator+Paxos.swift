@@ -80,14 +80,9 @@ extension AtomicCommandCoordinator {
         }
         plan(round, of: queue, &context, &replica)
         reportLargeRound(of: queue, &context)
-        var request = QuorumReadRequest(
+        return QuorumReadRequest(
             key: queue.key, ballot: round.ballot, purpose: .atomic, atLeast: .zero,
-            deadline: round.deadline)
-        request.localCopy = round.localCopy.map { ($0.version, queue) }
-        if case .peer(let node, _) = round.batch[0].requester {
-            request.preferredPeer = context.peers.position(of: node)
-        }
-        return request
+            deadline: round.deadline, localCopy: round.localCopy.map { ($0.version, queue) })
     }
 
     /// Removes the commands that have timed out, were misrouted or are revoked from a new round.

@@ -80,9 +80,6 @@ struct QuorumReadRequest {
     /// The version of the local record, if the round of this queue has just read it. The read may
     /// then end with `localCopyConfirmed` instead of returning the record.
     var localCopy: (version: Version, queue: CommandQueue)?
-    /// The index of the peer to query if it is as fast as the others. The node that has forwarded a
-    /// command exchanges frames with the proposer anyway.
-    var preferredPeer: Int?
 }
 
 /// The write of one record of an atomic command or transaction; see `NodeContext.write`.

@@ -37,14 +37,11 @@ extension ReadPath {
         }
     }
 
-    /// - Parameters:
-    ///   - prepare: Makes the read phase 1 of Paxos. This node must own the key.
-    ///   - preferred: The index of a peer to query instead of this node's successor.
+    /// - Parameter prepare: Makes the read phase 1 of Paxos. This node must own the key.
     mutating func begin(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ level: Consistency,
         _ request: RequestID, until end: Instant, usesFastReply: Bool,
-        prepare: PrepareBatchMessage.Suffix? = nil, preferring preferred: Int? = nil,
-        _ context: inout NodeContext
+        prepare: PrepareBatchMessage.Suffix? = nil, _ context: inout NodeContext
     ) -> Bool {
         let owners = context.routes.ownerCount(of: hash.partition)
         guard level == .quorum || level == .one, owners > 0, owners <= UInt16.bitWidth,
@@ -67,8 +64,7 @@ extension ReadPath {
         // Unless the value is local, the nearest replica sends it.
         var valueSource: Int?
         for _ in 0..<requiredReplies {
-            guard let (ownerIndex, peer) = nextOwner(for: read, preferring: preferred, context)
-            else { return false }
+            guard let (ownerIndex, peer) = nextOwner(for: read, context) else { return false }
             if !isLocalOwner, valueSource == nil { valueSource = ownerIndex }
             read.markQueried(ownerIndex, forValue: valueSource == ownerIndex)
             tailLatency = max(tailLatency, context.peers.all[peer].health.tail.nanoseconds)
@@ -113,8 +109,7 @@ extension ReadPath {
     /// in order, and the load stays even. With eviction enabled, the owner that decides evictions
     /// is queried instead, because it has to see which keys are read (rule E1).
     private func nextOwner(
-        for read: PendingFastRead, preferring preferred: Int? = nil,
-        _ context: borrowing NodeContext
+        for read: PendingFastRead, _ context: borrowing NodeContext
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
@@ -126,7 +121,7 @@ extension ReadPath {
                 read.prepareSize == 0 || context.peers.acceptsPaxosBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
-            let order = !prefersSuccessor ? ownerIndex : peer == preferred ? -1 : rotation
+            let order = prefersSuccessor ? rotation : ownerIndex
             if (rank, order) < lowest { (best, lowest) = ((ownerIndex, peer), (rank, order)) }
         }
         return best

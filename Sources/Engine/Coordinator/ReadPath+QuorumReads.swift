@@ -34,8 +34,7 @@ extension ReadPath {
             prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.hasIntent(hash),
             begin(
                 key, hash, .quorum, .none, until: request.deadline, usesFastReply: false,
-                prepare: prepare.map { PrepareBatchMessage.Suffix($0) },
-                preferring: request.preferredPeer, &context)
+                prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, &context)
         else { return false }
         let index = fastPath.indices.upperBound - 1
         fastPath[index].quorumRead = quorumReads.insert(request)
