@@ -82,12 +82,13 @@ extension RedisConnection {
         let stored =
             node.isKeyIdle(arguments[1], for: self.id)
             ? node.expectedBytes(arguments[1], parsed.hash) : 0
-        enqueue(
-            parsed.command, write.number, command.writeFormat, size: max(command.size, stored),
-            node: &node)
+        let key = Key(Array(arguments[1]))
+        let format =
+            write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
+        enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: &node)
         // `isBatching` is not updated for SET.
         let isFollowed = node.isBatching && parsed.name != Self.set
-        node.submit(.atomic(Key(Array(arguments[1])), command), id, isFollowed: isFollowed)
+        node.submit(.atomic(key, command), id, isFollowed: isFollowed)
         return true
     }
 }
