@@ -30,6 +30,9 @@ struct QuorumGrepChecker {
     /// The writes of each key by call number, without those that certainly reached no replica.
     private var writes: [Key: [Int: Write]] = [:]
     private var documents: [Key: [Version: Document]] = [:]
+    /// The versions of acknowledged exchanges. The commands of one Paxos round share a version,
+    /// and their replies do not show which of them wrote its value.
+    private var roundVersions: [Key: Set<Version>] = [:]
 
     mutating func invoke(_ operation: HistoryChecker.Operation, _ call: Int) {
         let document: Document?
@@ -48,8 +51,9 @@ struct QuorumGrepChecker {
             documents[key, default: [:]][entry.version] = Document(
                 entry.value, expiry: entry.expiry)
         case .written(let receipt): acknowledge(call, of: key, receipt.version)
-        // The commands of one Paxos round share a version, and only the last one's value has it.
-        case .exchanged(_, let version): writes[key]?[call]?.version = version
+        case .exchanged(_, let version):
+            writes[key]?[call]?.version = version
+            roundVersions[key, default: []].insert(version)
         case .failed(let failure) where failure.isDefinite && failure.code == .unavailable:
             writes[key]?[call] = nil
         case .failed(let failure): writes[key]?[call]?.version = failure.version
@@ -64,16 +68,26 @@ struct QuorumGrepChecker {
         }
     }
 
+    /// Returns the documents of which a version holds one. Nil stands for any other content.
+    private func candidates(for version: Version, of key: Key) -> [Document?] {
+        if let document = documents[key]?[version] { return [document] }
+        guard roundVersions[key]?.contains(version) == true else { return [nil] }
+        return (writes[key] ?? [:]).values.filter { $0.version ?? version == version }
+            .map(\.document)
+    }
+
     /// Returns the fault of a hit, or nil if it is valid.
     func fault(of hit: DocumentHit, _ query: GrepQuery, _ start: Start, skew: Duration) -> String? {
         if let committed = start.committed[hit.key], hit.version < committed {
             return "returned \(hit.version) of \(hit.key), which \(committed) had superseded"
         }
-        guard let document = documents[hit.key]?[hit.version] else { return nil }
-        if let expiry = document.expiry, expiry + skew < start.time {
-            return "returned \(hit.key), which had expired"
+        let live = candidates(for: hit.version, of: hit.key).filter { document in
+            document?.expiry.map { $0 + skew >= start.time } ?? true
         }
-        return Self.selects(query, document) ? nil : "returned \(hit.key), which does not match"
+        guard !live.isEmpty else { return "returned \(hit.key), which had expired" }
+        let mayMatch = live.contains { document in document.map { Self.selects(query, $0) } ?? true
+        }
+        return mayMatch ? nil : "returned \(hit.key), which does not match"
     }
 
     /// Whether the grep had to find the key: its committed version matches, and no write that may
@@ -85,7 +99,8 @@ struct QuorumGrepChecker {
             guard let document, document.expiry.map({ $0 > end }) ?? true else { return false }
             return Self.selects(query, document)
         }
-        guard let committed = start.committed[key], isFound(documents[key]?[committed])
+        guard let committed = start.committed[key],
+            candidates(for: committed, of: key).allSatisfy(isFound)
         else { return false }
         return (writes[key] ?? [:]).values.allSatisfy { write in
             write.version.map { $0 <= committed } ?? false || isFound(write.document)
