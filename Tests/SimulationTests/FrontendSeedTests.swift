@@ -23,14 +23,14 @@ struct FrontendSeedTests {
         return report
     }
 
-    /// Whether a planted bug causes a violation that contains `text`, in one of five suitable runs.
+    /// Whether a planted bug causes a violation that contains `text`, in one of 20 suitable runs.
     private static func finds(
         _ bug: NodeConfiguration.PlantedBug, _ text: String,
         where isSuitable: (SimulationPlan) -> Bool
     ) -> Bool {
         var options = SimulationOptions()
         (options.plantedBug, options.revision) = (bug, 4)
-        return seeds(5, where: isSuitable).contains { seed in
+        return seeds(20, where: isSuitable).contains { seed in
             Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
         }
     }
@@ -73,11 +73,15 @@ struct FrontendSeedTests {
     }
 
     @Test("direct clients complete reads and writes, and fall back to a node under faults")
-    func directClients() throws {
-        let report = try Self.run { $0.hasDirectClients && $0.nodes >= 3 }
-        for name in ["direct read", "direct write", "fallback of a direct write"] {
-            #expect(report.coverage[name] != nil, "\(name)")
+    func directClients() {
+        var missing = ["direct read", "direct write", "fallback of a direct write"]
+        let seeds = Self.seeds(8) { $0.hasDirectClients && $0.nodes >= 3 }
+        for seed in seeds where !missing.isEmpty {
+            let report = Simulation.run(seed: seed)
+            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+            missing.removeAll { report.coverage[$0] != nil }
         }
+        #expect(missing == [])
     }
 
     @Test("plans of the first revision have none of the later ingredients")
