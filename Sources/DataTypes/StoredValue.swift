@@ -214,14 +214,13 @@ package struct StoredValue: Sendable {
         }
     }
 
+    /// Upper bound on the size of `bytes`, which avoids encoding the value where possible.
+    package var sizeBound: Int { text?.count ?? maxEncodedSize ?? parsed?.maxEncodedSize ?? 0 }
+
     /// Returns whether the encoded value exceeds `limit` bytes, avoiding encoding it where
     /// possible.
     func isLarger(than limit: Int) -> Bool {
-        if text == nil, let sizeBound = maxEncodedSize ?? parsed?.maxEncodedSize, sizeBound <= limit
-        {
-            return false
-        }
-        return bytes.count > limit
+        sizeBound > limit && bytes.count > limit
     }
 }
 

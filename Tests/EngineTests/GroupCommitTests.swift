@@ -96,6 +96,23 @@ struct GroupCommitTests {
         #expect(cluster.value(of: "undeclared", at: 1) == (prelude.contains("incr") ? "1" : nil))
     }
 
+    @Test("a value counts towards the size of a group once for each member that accesses it")
+    func sharedValue() {
+        _ = cluster.call([["SETRANGE", "hot", "199999", "x"]])
+        cluster.nodes[0].node.effects = []
+        start((0..<40).map { _ in Self.script("return #redis.call('get', 'hot')", "hot") })
+        #expect(finish() == Self.integers(repeatElement(200_000, count: 40)))
+        #expect(grouped == 37)
+    }
+
+    @Test("a group ends once its members have produced large values")
+    func largeResults() {
+        let prelude = "redis.call('setrange', KEYS[2], 199999, 'x')"
+        start((1...25).map { Self.increment("k\($0)", after: prelude) })
+        #expect(finish() == Self.integers(1...25))
+        #expect(grouped == 22)
+    }
+
     @Test("a follower keeps its own restrictions")
     func readOnly() {
         var restricted = Self.increment("c")

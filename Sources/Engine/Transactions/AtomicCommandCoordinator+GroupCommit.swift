@@ -14,6 +14,8 @@ struct TransactionFollower {
 /// its group before anything is written therefore starts later like any other transaction.
 extension AtomicCommandCoordinator {
     /// Bounds on a group's weight and on the size of its values, which it must read in one step.
+    /// A value counts once for each member that accesses it, because all members execute without
+    /// a pause for the node's other work.
     private static let maxGroupWeight = 256
     private static let maxGroupBytes = RunningTransaction.maxStepBytes / 2
     /// No further follower executes once the group's scripts have run this many instructions.
@@ -34,12 +36,10 @@ extension AtomicCommandCoordinator {
                 run.transaction.writeLevel == leader.transaction.writeLevel,
                 weight + run.weight <= Self.maxGroupWeight
             else { return false }
-            let added = run.keys.filter { !known.contains($0) }
             var size = bytes
-            for key in added { size += replica.expectedLength(of: key, context) }
+            for key in run.keys { size += replica.expectedLength(of: key, context) }
             guard size <= Self.maxGroupBytes else { return false }
-            known.formUnion(added)
-            keys += added
+            for key in run.keys where known.insert(key).inserted { keys.append(key) }
             (weight, bytes) = (weight + run.weight, size)
             return true
         }
@@ -57,8 +57,9 @@ extension AtomicCommandCoordinator {
         let candidates = run.followers
         run.followers = []
         var (instructions, replySize) = (leader.result.scriptInstructions, leader.reply.footprint)
+        var valueBytes = leader.size(of: run.keys)
         for (index, follower) in candidates.enumerated() {
-            guard instructions < Self.maxGroupInstructions, run.bytesRead < Self.maxGroupBytes,
+            guard instructions < Self.maxGroupInstructions, valueBytes < Self.maxGroupBytes,
                 replySize < context.limits.maxUnencodedReplyBytes
             else { return }
             // The follower's client may have disconnected.
@@ -71,6 +72,7 @@ extension AtomicCommandCoordinator {
             changes.merge(execution.changes(from: values)) { $1 }
             run.followers.append(TransactionFollower(id: follower.id, reply: execution.reply))
             run.bytesRead += execution.chunkBytes
+            valueBytes += execution.size(of: next.keys)
             instructions += execution.result.scriptInstructions
             replySize += execution.reply.footprint
         }

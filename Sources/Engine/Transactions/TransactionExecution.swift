@@ -16,6 +16,11 @@ struct TransactionExecution {
         assumedKeys.isEmpty && result.missingInput == nil && result.messages.isEmpty
     }
 
+    /// The approximate size in bytes of the values of `keys` afterwards, and of the chunks read.
+    func size(of keys: [Key]) -> Int {
+        keys.reduce(chunkBytes) { $0 + (result.values[$1]??.sizeBound ?? 0) }
+    }
+
     /// Returns the keys to write and their values, given the values before the execution.
     func changes(from old: [Key: StoredValue?]) -> [Key: StoredValue?] {
         result.values.filter { key, value in
