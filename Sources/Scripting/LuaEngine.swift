@@ -10,19 +10,23 @@ extension NodeScriptEngine {
     public static let lua = NodeScriptEngine { LuaEngine() }
 }
 
-/// The Lua implementation of `ScriptEngine`. Scripts share one interpreter, which keeps them in
-/// compiled form. It is replaced after a run that could affect later ones (design decision 0092).
+/// The Lua implementation of `ScriptEngine`. Scripts that run with the same rights share an
+/// interpreter, which keeps them in compiled form. It is replaced after a run that could affect
+/// later ones (design decision 0092).
 final class LuaEngine: ScriptEngine {
     /// Limits a script to a few tenths of a second, because it blocks the node's thread.
     private static let maxInstructions: Int32 = 20_000_000
     private static let maxMemory = 32 << 20
     private static let outOfMemory = "OOM not enough memory to start the Lua interpreter"
+    private static let maxInterpreters = 8
 
-    private var interpreter: OpaquePointer?
+    /// The idle interpreters, least recently used first. Users must not share one: Lua stores equal
+    /// strings once, so a script at its memory limit can test which strings earlier runs have left.
+    private var interpreters: [(permissions: TransactionPermissions?, lua: OpaquePointer)] = []
     /// The number of interpreters that this engine has created.
     private(set) var interpreterCount = 0
 
-    deinit { if let interpreter { grepvine_lua_close(interpreter) } }
+    deinit { for interpreter in interpreters { grepvine_lua_close(interpreter.lua) } }
 
     func run(
         _ script: [UInt8], keys: [[UInt8]], arguments: ArraySlice<[UInt8]>,
@@ -30,7 +34,8 @@ final class LuaEngine: ScriptEngine {
     ) -> CommandReply {
         withoutActuallyEscaping(assume) { assume in
             let run = LuaScriptRun(context, assume)
-            let reply = withScript(script, for: run) { lua, state, isCompiled in
+            let reply = withScript(script, for: run, context.permissions) {
+                lua, state, isCompiled in
                 guard isCompiled else { return run.errorReply(state) }
                 let reply = run.execute(in: lua, state, keys: keys, arguments: arguments)
                 if let result = run.result { context = result }
@@ -42,7 +47,7 @@ final class LuaEngine: ScriptEngine {
     }
 
     func compileError(in script: [UInt8]) -> String? {
-        withScript(script, for: nil) { _, state, isCompiled -> String? in
+        withScript(script, for: nil, nil) { _, state, isCompiled -> String? in
             guard !isCompiled, let error = lua_tolstring(state, -1, nil) else { return nil }
             return "ERR Error compiling script (new function): \(String(cString: error))"
         } ?? .some(Self.outOfMemory)
@@ -51,19 +56,26 @@ final class LuaEngine: ScriptEngine {
     /// Calls `body` with the script's function on the stack, or with the compiler's error. Returns
     /// nil if no interpreter can be created.
     private func withScript<Result>(
-        _ script: [UInt8], for run: LuaScriptRun?,
+        _ script: [UInt8], for run: LuaScriptRun?, _ permissions: TransactionPermissions?,
         _ body: (_ lua: OpaquePointer, _ state: OpaquePointer, _ isCompiled: Bool) -> Result
     ) -> Result? {
-        guard let lua = interpreter.take() ?? open() else { return nil }
-        defer {
-            if grepvine_lua_end(lua) == 1 { interpreter = lua } else { grepvine_lua_close(lua) }
-        }
+        let index = interpreters.lastIndex { $0.permissions == permissions }
+        guard let lua = index.map({ interpreters.remove(at: $0).lua }) ?? open() else { return nil }
+        defer { endRun(in: lua, permissions) }
         let state = grepvine_lua_begin(lua, run.map { Unmanaged.passUnretained($0).toOpaque() })!
         let failed = script.withUnsafeBytes { bytes in
             grepvine_lua_load(
                 lua, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), bytes.count)
         }
         return withExtendedLifetime(run) { body(lua, state, failed == 0) }
+    }
+
+    private func endRun(in lua: OpaquePointer, _ permissions: TransactionPermissions?) {
+        guard grepvine_lua_end(lua) == 1 else { return grepvine_lua_close(lua) }
+        if interpreters.count == Self.maxInterpreters {
+            grepvine_lua_close(interpreters.removeFirst().lua)
+        }
+        interpreters.append((permissions, lua))
     }
 
     private func open() -> OpaquePointer? {

@@ -84,6 +84,27 @@ struct ScriptReuseTests {
         #expect(try Self.engine(of: client.test).lua.interpreterCount == 2)
     }
 
+    @Test("restricted users share no interpreter, and only the most recent ones keep theirs")
+    func users() throws {
+        let admin = TestRedisClient(TestNode(Self.configure))
+        func interpreters(afterScriptsOf users: some Sequence<Int>) throws -> Int {
+            for user in users {
+                var context = TransactionContext(
+                    [:], AtomicCommand.Context(now: admin.test.now.wall, maxValueSize: 1024))
+                context.permissions = TransactionPermissions(user: "u\(user)", rights: .none)
+                let reply = try Self.engine(of: admin.test).run(
+                    Array("return 1".utf8), keys: [], arguments: [], in: &context
+                ) { _ in nil }
+                #expect(reply == .integer(1))
+            }
+            return try Self.engine(of: admin.test).lua.interpreterCount
+        }
+        #expect(admin.call("EVAL", "return 1", "0") == ":1\r\n")
+        #expect(try interpreters(afterScriptsOf: [1, 2, 1, 2]) == 3)
+        #expect(try interpreters(afterScriptsOf: 1...9) == 10)
+        #expect(try interpreters(afterScriptsOf: [2, 1, 2]) == 11)
+    }
+
     @Test("EVAL adds its script to the cache again after SCRIPT FLUSH")
     func flush() {
         let client = TestRedisClient(TestNode())
