@@ -93,6 +93,9 @@ package struct SearchResultBatch: Sendable {
     package var id: UInt64
     package var hits: HitList
     package var state: SearchState
+    /// Whether a search in progress has used up its byte budget, so that hits may be missing among
+    /// these. A page may end before the final state reports it.
+    package var isBudgetExhausted = false
     /// Work statistics. Set only in the final report.
     package var work = SearchStats()
     /// The serial number of a segment that the search found corrupt on disk.

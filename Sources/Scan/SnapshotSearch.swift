@@ -87,7 +87,9 @@ package struct SnapshotSearch {
         }
         if isStopped || scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
         if limitReached || matches.isExhausted { return finalReport(finalState, batch.hits) }
-        return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
+        var report = SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
+        report.isBudgetExhausted = scanner.isBudgetExhausted
+        return report
     }
 
     /// Returns the next results of a confirmation.

@@ -45,6 +45,22 @@ struct GrepBudgetTests {
         #expect(test.metrics.grep.incomplete == [0, 0, 1, 0, 0])
     }
 
+    @Test("a page that ends before the replica's last batch reports the byte limit (G2, G3)")
+    func earlyPage() throws {
+        let test = TestNode()
+        let client = TestRedisClient(test)
+        // The scan ends before it reaches the lowest keys, which are written last.
+        for number in (1000..<2000).reversed() {
+            let text = "needle " + String(repeating: "x", count: 200)
+            #expect(client.call("SET", "k\(number)", text) == "+OK\r\n")
+        }
+        var query = GrepQuery("needle")
+        (query.maxBytes, query.maxReplyBytes) = (100_000, 2000)
+        let page = try test.grep(query)
+        #expect(!page.hits.isEmpty && page.hits.first?.key != "k1000")
+        #expect(page.summary.limitReached && page.summary.reasons == [.bytes])
+    }
+
     @Test("a byte limit that is not reached does not affect the result")
     func enough() throws {
         let test = Self.node { $0.limits.maxSearchBytes = 50 << 20 }

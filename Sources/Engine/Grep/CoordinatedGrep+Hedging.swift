@@ -55,7 +55,8 @@ extension CoordinatedGrep {
             return (hasWon ? dropHedges(of: source.search) : [], false)
         }
         let isComplete =
-            batch.skipped.isEmpty && (batch.state == .inProgress || batch.state == .complete)
+            batch.skipped.isEmpty && !batch.isBudgetExhausted
+            && (batch.state == .inProgress || batch.state == .complete)
         guard isComplete else { return (dropHedges(of: slow), false) }
         if hasResult { sources[index].hasResult = true }
         guard sources.allSatisfy({ $0.hedgeOf != slow || $0.hasResult }),

@@ -122,7 +122,9 @@ struct CoordinatedGrep {
         if query.scope == nil { summary.add(batch.work, of: sources[index].owner) }
         if sources[index].hedgeOf == nil {
             guard batch.state != .timedOut else { return stop() }
-            if batch.state == .byteLimitReached { markMissing(sources[index].partitions, .bytes) }
+            if batch.state == .byteLimitReached || batch.isBudgetExhausted {
+                markMissing(sources[index].partitions, .bytes)
+            }
         }
         if batch.state.isFinal { end(index) }
     }

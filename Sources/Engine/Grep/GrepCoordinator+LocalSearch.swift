@@ -167,6 +167,8 @@ extension GrepCoordinator {
             number: search.batchesSent, report.state, skipped: search.skipped, work: report.work,
             hits: report.hits)
         batch.isTruncated = isTruncated
+        batch.isBudgetExhausted =
+            report.isBudgetExhausted && context.supportsRebalancing(search.peer)
         deliver(batch, of: search.request, to: search.peer, &context)
     }
 

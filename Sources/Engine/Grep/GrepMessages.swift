@@ -154,6 +154,8 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     var hits: HitList
     /// Whether lines of the last document were dropped to fit the batch into a frame.
     var isTruncated = false
+    /// Whether a search in progress has used up its byte budget. Requires protocol version 8.
+    var isBudgetExhausted = false
     /// Whether the hits are encoded as a `HitList`. Protocol version 7 knows only msgpack.
     var isPacked: Bool
 
@@ -172,7 +174,7 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 512 + 32 * hits.count + hits.bytes.count)
         let flags = (isTruncated ? Self.truncatedFlag : 0) | (isPacked ? Self.packedFlag : 0)
-        body.write(state.rawValue | flags)
+        body.write(state.rawValue | flags | (isBudgetExhausted ? Self.budgetFlag : 0))
         body.write(number)
         skipped.write(to: &body)
         for number in work.fields { body.write(number) }
@@ -187,13 +189,14 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let flags = reader.readUInt8(),
-            let state = SearchState(rawValue: flags & ~(Self.truncatedFlag | Self.packedFlag)),
+            let state = SearchState(rawValue: flags & ~Self.allFlags),
             let number = reader.readUInt64(),
             let skipped = SkippedPartitions(reading: &reader),
             let work = SearchStats(reading: &reader)
         else { return nil }
         self.init(number: number, state, skipped: skipped, work: work)
         isTruncated = flags & Self.truncatedFlag != 0
+        isBudgetExhausted = flags & Self.budgetFlag != 0
         isPacked = flags & Self.packedFlag != 0
         let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
         if isPacked {
@@ -207,6 +210,8 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
 
     private static let truncatedFlag: UInt8 = 0x80
     private static let packedFlag: UInt8 = 0x40
+    private static let budgetFlag: UInt8 = 0x20
+    private static let allFlags = truncatedFlag | packedFlag | budgetFlag
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.greps.onGrepBatch(
