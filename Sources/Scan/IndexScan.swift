@@ -76,7 +76,11 @@ struct IndexScan {
             if scanner.isInterrupted(after: record.size, poll) { return false }
         }
         isWindowOpen = false
-        if segment.isCold { matches.sortByKey(poll) }
+        if segment.isCold {
+            // The window may list the entire segment, and the scan lives as long as the search.
+            window = []
+            matches.sortByKey(poll)
+        }
         return true
     }
 

@@ -12,7 +12,6 @@ struct RecordLocator {
     private var indexes: [(segment: Int, view: TrigramIndexView)] = []
     /// The roots and chunks in the bytes that no index covers.
     private var unindexed: [Key: Location] = [:]
-    private var unindexedRootKeys: [Key] = []
     private var isPrepared = false
     /// The position in `indexes` of the last record found. Its neighbours are often there too.
     private var lastIndex = 0
@@ -20,12 +19,6 @@ struct RecordLocator {
     private(set) var corruptSegment: UInt64?
 
     init(_ snapshot: [SegmentSnapshot]) { self.snapshot = snapshot }
-
-    /// Returns the keys of the roots that are in no document table.
-    mutating func unindexedRoots() -> [Key] {
-        prepare()
-        return unindexedRootKeys
-    }
 
     /// Returns the root or chunk with this key, or nil if the snapshot has no intact one.
     mutating func find(_ key: Key) -> RecordView? {
@@ -76,9 +69,7 @@ struct RecordLocator {
                 let record = segment.record(at: offset)
                 if record.isCorruptSentinel { corruptSegment = segment.serial }
                 if Self.isRootOrChunk(record), !segment.isDead(at: offset) {
-                    let key = Key(Array(record.key))
-                    unindexed[key] = (number, offset)
-                    if record.contentType.isChunked { unindexedRootKeys.append(key) }
+                    unindexed[Key(Array(record.key))] = (number, offset)
                 }
                 offset += record.size
             }
