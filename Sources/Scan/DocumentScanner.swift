@@ -30,6 +30,9 @@ struct DocumentScanner {
     private(set) var isBudgetExhausted = false
     /// Whether chunks must be inspected, because they decide which collections are candidates.
     private(set) var seeksChunks: Bool
+    /// Whether the scan counts only the bytes of a candidate chunk that it has read, and the chunk
+    /// counts in full when its collection is searched. A search with a limit searches few of them.
+    let countsChunksWhenSearched: Bool
     private let requiresMatchingLine: Bool
     private let hasFilter: Bool
     private let maxBytes: UInt64
@@ -48,6 +51,7 @@ struct DocumentScanner {
         selector = try DocumentSelector(task.query)
         matcher = try LineMatcher(task.query)
         requiresMatchingLine = task.query.requiresMatchingLine
+        countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine
         hasFilter = task.query.filter.jsonPath != nil
         seeksChunks = requiresMatchingLine && task.hasCollections
         if requiresMatchingLine, let prefilter = matcher.regionPrefilter,
@@ -136,14 +140,18 @@ struct DocumentScanner {
 
     /// Returns a small collection or a root that may match, and notes a chunk that may.
     private mutating func inspectElements(_ record: RecordView) -> MatchedDocument? {
-        if let elementPrefilter,
-            elementPrefilter.next(in: record.value, from: 0, to: record.valueLength) == nil
-        {
-            return nil
+        var offset = 0
+        if let elementPrefilter {
+            guard
+                let candidate = elementPrefilter.next(
+                    in: record.value, from: 0, to: record.valueLength)
+            else { return nil }
+            offset = candidate
         }
         guard record.contentType == .chunk else {
             return MatchedDocument(record: record, lineCount: 1)
         }
+        if countsChunksWhenSearched { work.scannedBytes -= UInt64(record.valueLength - offset) }
         collections.add(chunk: record)
         return nil
     }
@@ -211,7 +219,9 @@ struct DocumentScanner {
         guard let reader = CollectionReader(record, &locator) else { return nil }
         var search = CollectionSearch(reader, task)
         let hit = search.run(&matcher, &locator, candidates: wasScanned ? collections.chunks : nil)
-        if !wasScanned { work.scannedBytes += UInt64(search.reader.chunkBytes) }
+        if !wasScanned || countsChunksWhenSearched {
+            work.scannedBytes += UInt64(search.reader.chunkBytes)
+        }
         return hit
     }
 }

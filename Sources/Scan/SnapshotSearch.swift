@@ -191,8 +191,8 @@ package struct SnapshotSearch {
         guard !hasExpired(record) else { return true }
         let wasScanned = task.query.requiresMatchingLine
         if record.holdsElements {
-            guard wasScanned || !record.contentType.isChunked || scanner.hasBudgetLeft()
-            else { return false }
+            let needsBudget = record.contentType.isChunked && scanner.countsChunksWhenSearched
+            guard !needsBudget || scanner.hasBudgetLeft() else { return false }
             add(scanner.searchCollection(record, for: task, wasScanned: wasScanned), to: &batch)
         } else if wasScanned, scanner.matcher.needsOnlyLineCount(record.value) {
             batch.hits.append(

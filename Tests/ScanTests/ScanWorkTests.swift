@@ -3,6 +3,7 @@ import GrepvineSearch
 import GrepvineStorage
 import Testing
 
+@testable import GrepvineEngine
 @testable import GrepvineScan
 @testable import NodeTestSupport
 
@@ -62,6 +63,20 @@ struct ScanWorkTests {
         #expect(work.documents < Self.count / (withIndex ? 10 : 3))
         (query.limit, query.keyPrefix) = (nil, Array("tenant3:".utf8))
         #expect(try SearchFixture.run(query, snapshot).work.documents == Self.count / 10)
+    }
+
+    @Test("a page does not spend its byte budget on the chunks of later collections")
+    func chunkedPage() throws {
+        let client = TestRedisClient(TestNode { $0.limits.chunkSize = 4096 })
+        let elements = (0..<200).map { "item \($0) " + String(repeating: "x", count: 200) }
+        for number in 10..<30 { _ = client.complete(["RPUSH", "list\(number)"] + elements) }
+        let snapshot = client.test.node.store.snapshot()
+        var query = GrepQuery("item")
+        (query.output, query.limit, query.maxBytes) = (.lineCounts, 1, 400_000)
+        let (hits, last) = try SearchFixture.report(query, snapshot)
+        #expect(hits.map(\.key) == ["list10", "list11"] && last.state == .complete)
+        query.limit = 20
+        #expect(try SearchFixture.report(query, snapshot).1.state == .byteLimitReached)
     }
 
     @Test(
