@@ -34,6 +34,7 @@ struct CollectionTests {
             ("hset a 1 b 2;hscan 0 match b", "0 b 2"), ("hset a 1;hexists a", "1"),
             ("hset a 1 b", "ERR wrong number of arguments for 'hset' command"),
             ("hset a 1;hexpire 10 fields 2 a x", "1 -2"), ("hset a 1;httl fields 1 a", "-1"),
+            ("hset a 1;hexpire 0 fields 2 a a", "2 -2"),
             ("hset a 1;hexpire 10 fields 1 a;httl fields 1 a", "10"),
             ("hset a 1;hexpire 10 fields 1 a;hpersist fields 1 a", "1"),
             ("hsetex ex 10 fields 2 a 1 b 2;httl fields 3 a b c", "10 10 -2"),

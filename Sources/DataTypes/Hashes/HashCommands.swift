@@ -261,6 +261,8 @@ extension AtomicCommand {
         let replies = try replyPerField(arguments, from: hasCondition ? 3 : 2, in: fields) {
             position in
             let old = fields[position].expiry
+            // An earlier argument has deleted the field.
+            if let old, old <= context.now { return -2 }
             let isConditionMet =
                 switch condition {
                 case "NX": old == nil
