@@ -139,6 +139,25 @@ struct CollectionLineTests {
         #expect(edited?.bytes == parsed?.bytes)
     }
 
+    @Test(
+        "a batch of edits applies options to every member, and counts each removal once",
+        arguments: [
+            (AtomicCommand("zadd", "xx", "ch", "2", "a", "2", "b"), 1),
+            (AtomicCommand("zadd", "gt", "ch", "0", "a"), 0),
+            (AtomicCommand("zrem", "a", "b", "c"), 1),
+        ] as [(AtomicCommand, Int)])
+    func editedWithSeveralArguments(command: AtomicCommand, count: Int) {
+        let text = Array("a\t1\n".utf8)
+        var edited: StoredValue? = StoredValue(
+            .edited(CollectionEditOverlay(text, isByScore: true)), .sortedSet, expiry: nil)
+        var parsed: StoredValue? = StoredValue(text, .sortedSet)
+        parsed?.parse()
+        let context = AtomicCommand.Context(now: Self.context.now, maxValueSize: 1 << 20)
+        #expect(command.apply(inBatchTo: &edited, context) == .count(count))
+        #expect(command.apply(to: &parsed, context) == .count(count))
+        #expect(edited?.bytes == parsed?.bytes)
+    }
+
     @Test("hash commands treat an expired field as absent in an unparsed value")
     func expiringFields() {
         let text = CollectionTextCodec.encode([

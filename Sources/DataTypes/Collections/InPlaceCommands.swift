@@ -43,8 +43,11 @@ extension AtomicCommand {
             let hasElements = value?.edit(step.name) {
                 last = step.operation.applyToAllElements(of: &$0, context)
             }
-            if hasElements != true { value = nil }
             if case .integer(let number) = last { sum += number }
+            guard hasElements == true else {
+                value = nil
+                break
+            }
         }
         return perElementCommands.count > 1 ? .integer(sum) : last
     }
@@ -61,8 +64,9 @@ extension AtomicCommand {
             stride(from: 1, to: arguments.count, by: 2).map {
                 (arguments[$0], AtomicCommand([arguments[0], arguments[$0], arguments[$0 + 1]]))
             }
+        // ZADD without options.
         case (.sortedSet, "zadd")
-        where arguments.count % 2 == 1 && (try? ZAddArguments(arguments)) != nil:
+        where (try? ZAddArguments(arguments)).map({ 1 + 2 * $0.pairs.count }) == arguments.count:
             stride(from: 1, to: arguments.count, by: 2).map {
                 (
                     arguments[$0 + 1],
