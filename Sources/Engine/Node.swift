@@ -188,6 +188,7 @@ package struct Node: ~Copyable {
             access.release(session)
             access.logins.cancel(session)
             greps.closeStreams(of: session, &context)
+            releaseChunkedReads(of: session)
             cancelWaitingReads(of: session)
             cancelIngest(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)

@@ -9,6 +9,7 @@ package struct ClientReplies: ~Copyable {
     package var fastPath = FastPathReplies()
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = PerKeySequencer()
+    var holds = ChunkedReadHolds()
     var ingest = IngestReplies()
     package var budget = ReplyBudget()
     /// The responses to the requests that this node has issued for jobs.
@@ -22,7 +23,9 @@ package struct ClientReplies: ~Copyable {
     func pendingBytes(hasEffects: Bool) -> Int { (hasEffects ? valueBytes : 0) + fastPath.bytes }
 
     mutating func add(_ response: Response, to id: RequestID, in effects: inout [NodeEffect]) {
-        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: response.version) }
+        if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
+            order.complete(id.keyOrderTicket, wrote: response.version)
+        }
         if id.session == RequestID.ingestSession { return ingest.add(response, to: id.number) }
         var id = id
         id.keyOrderTicket = 0

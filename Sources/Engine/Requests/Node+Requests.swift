@@ -46,7 +46,7 @@ extension Node {
     ///
     /// - Parameter written: The newest version that the same connection has just written to the
     ///   key. Reads return nothing older, even at ONE (rule R4).
-    private mutating func start(
+    mutating func start(
         _ request: Request, _ id: RequestID, after written: Version, until end: Instant
     ) {
         guard admit(.request(request, after: written, until: end), id) else { return }

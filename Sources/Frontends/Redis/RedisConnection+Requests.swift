@@ -49,6 +49,10 @@ extension RedisConnection {
         _ pendingCommand: inout PendingCommand, _ arguments: RESPArguments, node: inout Node,
         output: borrowing IOBuffer
     ) -> Bool {
+        if !holdsChunkedReads, case .readCommand = pendingCommand.format {
+            holdsChunkedReads = true
+            node.holdChunkedReads(of: self.id)
+        }
         var hashed = 0..<0
         while pendingCommand.sentCount < pendingCommand.requestCount {
             if pendingCommand.hasFailed {
@@ -278,14 +282,17 @@ extension RedisConnection {
     /// Retries a read as an atomic command if it needs chunks that `entry` does not contain, as
     /// happens just after a collection was split into chunks. Returns true if it retried.
     func retryIfChunked(of entry: Entry, _ number: UInt64, node: inout Node) -> Bool {
-        guard let (atomicCommand, key) = queue.pendingRead(number) else { return false }
-        var value: StoredValue? = StoredValue(entry)
-        _ = encoder.result(of: atomicCommand, on: &value)
-        guard value?.missingChunks.isEmpty == false else { return false }
-        node.recordChunkedKey(key)
-        let id = RequestID(session: id, number: number)
-        node.handle(.request(.atomic(key, atomicCommand), id, deadline: nil), at: node.now)
-        return true
+        var retry: Request?
+        if let (atomicCommand, key) = queue.pendingRead(number) {
+            var value: StoredValue? = StoredValue(entry)
+            _ = encoder.result(of: atomicCommand, on: &value)
+            if value?.missingChunks.isEmpty == false {
+                node.recordChunkedKey(key)
+                retry = .atomic(key, atomicCommand)
+            }
+        }
+        node.continueChunkedRead(RequestID(session: id, number: number), with: retry)
+        return retry != nil
     }
 
     /// Maximum total size of one connection's buffered GREP replies, in bytes.

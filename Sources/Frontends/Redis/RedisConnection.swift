@@ -47,6 +47,8 @@ package final class RedisConnection {
     private let allowsFastPath: Bool
     /// The number of a request that must complete before any later command starts.
     @exclusivity(unchecked) var barrierRequest: UInt64?
+    /// Whether `Node.holdChunkedReads` has been called for this connection.
+    @exclusivity(unchecked) var holdsChunkedReads = false
     /// The request number of the latest PUBLISH or SPUBLISH.
     var lastPublish: UInt64?
     /// Scripts and transactions in flight, by request number.

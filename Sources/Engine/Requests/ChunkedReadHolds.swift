@@ -1,0 +1,57 @@
+package import GrepvineDistCore
+
+/// The reads that have found a chunked collection and that their connection may repeat as atomic
+/// commands. Each keeps its turn in the `PerKeySequencer` until the connection has decided, so that
+/// a repeated read does not see the writes that were pipelined after it.
+struct ChunkedReadHolds {
+    /// The open connections that call `Node.continueChunkedRead`.
+    fileprivate var sessions: Set<UInt64> = []
+    /// The queue ID of each held read. A queue has at most one.
+    fileprivate var tickets: [RequestID: UInt64] = [:]
+
+    /// Holds the read if its connection may repeat it after this response. Returns whether it did.
+    mutating func hold(_ id: RequestID, after response: Response) -> Bool {
+        guard case .entry(let entry?) = response, entry.contentType.isChunked,
+            sessions.contains(id.session)
+        else { return false }
+        tickets[RequestID(session: id.session, number: id.number)] = id.keyOrderTicket
+        return true
+    }
+}
+
+extension Node {
+    /// Makes later requests on a key wait after each of the connection's reads that returns a
+    /// chunked collection, until `continueChunkedRead` is called or the session is closed.
+    package mutating func holdChunkedReads(of session: UInt64) {
+        context.replies.holds.sessions.insert(session)
+    }
+
+    /// Ends a read that has returned a chunked collection, or replaces it with `retry`, which runs
+    /// before the connection's later requests on the key.
+    package mutating func continueChunkedRead(_ id: RequestID, with retry: Request?) {
+        if let ticket = context.replies.holds.tickets.removeValue(forKey: id) {
+            if let retry {
+                var id = id
+                id.keyOrderTicket = ticket
+                context.metrics.requests += 1
+                start(retry, id, after: .zero, until: context.operationDeadline)
+            } else {
+                context.replies.order.complete(ticket, wrote: .zero)
+            }
+        } else if let retry {
+            handleRequest(retry, id, deadline: nil)
+        }
+        dispatchEvents()
+        if !isBatching { endBatch() }
+    }
+
+    /// Releases the requests that wait behind the held reads of a closed connection.
+    mutating func releaseChunkedReads(of session: UInt64) {
+        guard context.replies.holds.sessions.remove(session) != nil else { return }
+        let held = context.replies.holds.tickets.filter { $0.key.session == session }
+        for (id, ticket) in held.sorted(by: { $0.key.number < $1.key.number }) {
+            context.replies.holds.tickets[id] = nil
+            context.replies.order.complete(ticket, wrote: .zero)
+        }
+    }
+}
