@@ -42,12 +42,26 @@ package struct TrigramIndexTask: Sendable {
             maxBytes: max(segment.tail / Self.bytesPerIndexByte, Self.minBlocksOfIndex * blockSize),
             decode: { offset in
                 let record = segment.record(at: offset)
+                guard segment.isIntact(record) else { return [] }
                 return DecodedElements.textToIndex(of: Array(record.value), record.contentType)
             }, shouldStop: shouldStop)
+        // The file may have been damaged during the build.
+        if segment.isCold, !Self.isIntact(segment) {
+            return IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
+        }
         guard let parts else { return failureReport }
         return IndexBuildResult(
             order: order,
             index: SerializedSearchIndex(parts: parts.all, covered: segment.tail, in: directory))
+    }
+
+    private static func isIntact(_ segment: SegmentSnapshot) -> Bool {
+        var isIntact = true
+        segment.forEachRecord {
+            isIntact = segment.isIntact($0)
+            return isIntact
+        }
+        return isIntact
     }
 
     private static func input(_ record: RecordView, at offset: Int) -> IndexInput {

@@ -153,7 +153,7 @@ extension ClusterTests {
                 try Self.populate(cluster, 30, lines: 4000)
                 let server = ["--server", "\(cluster.plans[0].address)"]
                 let cut = try await Grep.tool(
-                    ["grep", "-l", "needle", "--max-bytes", "2m"] + server)
+                    ["grep", "-c", "needle", "--max-bytes", "700k"] + server)
                 try #require(cut.code == 3)
                 try #require(
                     cut.output.contains(
@@ -162,7 +162,7 @@ extension ClusterTests {
                             + " reply size limit: 0-1023"),
                     "\(cut.output)")
                 let less = try await Grep.tool(
-                    ["grep", "-l", "needle", "--max-bytes", "200k"] + server)
+                    ["grep", "-c", "needle", "--max-bytes", "200k"] + server)
                 try #require(less.code == 3)
                 try #require(less.output.count < cut.output.count)
                 var keys: [String] = []

@@ -29,6 +29,10 @@
     private var table: DocumentTableBuilder
     private var writer = PostingWriter()
     private var coverage: [Coverage] = []
+    /// A hash of each block's trigrams in the first pass. A segment that is mapped from a damaged
+    /// file can change before the second, whose postings would then not fit their lists.
+    private var fingerprints: [UInt32] = []
+    private var hasChanged = false
 
     /// - Parameters:
     ///   - segment: The used bytes of the segment. They must stay valid until `finish`.
@@ -48,7 +52,7 @@
 
     package mutating func add(_ input: IndexInput) { table.add(input) }
 
-    /// Returns the index, or nil if `shouldStop` cancelled the build.
+    /// Returns the index, or nil if `shouldStop` cancelled the build or the text changed meanwhile.
     ///
     /// - Parameters:
     ///   - maxBytes: The size that the index should not exceed. Posting lists lose precision to
@@ -69,7 +73,7 @@
         let isWritten = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
             unsafe write($1, in: $0)
         }
-        guard isWritten else { return nil }
+        guard isWritten, !hasChanged else { return nil }
         parts.postings = writer.finish()
         for field in [
             unsafe segment.count, parts.documents.count / TrigramIndexView.documentBytes,
@@ -166,12 +170,27 @@
                 && buffers.collector.invalidBytes * Self.bytesPerInvalidByte > text.count
             coverage.append(isBinary || distinct > limit ? .printable : .full)
         }
-        unsafe writer.count(trigrams(of: text, coverage[block]), in: block)
+        let trigrams = unsafe trigrams(of: text, coverage[block])
+        fingerprints.append(unsafe Self.fingerprint(of: trigrams))
+        unsafe writer.count(trigrams, in: block)
     }
 
     private mutating func write(_ text: UnsafeRawBufferPointer, in block: Int) {
         if coverage[block] != .none { unsafe buffers.collector.collect(text) }
-        unsafe writer.write(trigrams(of: text, coverage[block]), in: block)
+        if coverage[block] != .none, buffers.collector.isSaturated { hasChanged = true }
+        guard !hasChanged else { return }
+        let trigrams = unsafe trigrams(of: text, coverage[block])
+        hasChanged = unsafe Self.fingerprint(of: trigrams) != fingerprints[block]
+        if !hasChanged { unsafe writer.write(trigrams, in: block) }
+    }
+
+    private static func fingerprint(of trigrams: UnsafeMutableBufferPointer<UInt32>) -> UInt32 {
+        var sum: UInt32 = 0
+        for index in 0..<trigrams.count {
+            let hash = unsafe trigrams[index] &* 0x9e37_79b1
+            sum &+= hash ^ hash >> 15
+        }
+        return sum
     }
 
     /// Returns the trigrams and markers to record for the block that was collected last.

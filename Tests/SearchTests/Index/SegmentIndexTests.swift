@@ -128,6 +128,18 @@ struct SegmentIndexTests {
         #expect(try indexed.candidates(GrepQuery(#"\x01\x02\x03"#)) == [20, 30, 42])
     }
 
+    @Test("no index is built of text that changes between the passes", arguments: [true, false])
+    func changedText(changes: Bool) {
+        var texts = ["some text", changes ? "some test" : "some text"]
+        let parts = [UInt8](repeating: 0, count: 64).withUnsafeBytes { segment in
+            var builder = SegmentIndexBuilder(segment, sliceSize: 256)
+            builder.add(
+                IndexInput(record: 0..<64, key: 8..<9, value: nil, partition: Partition(number: 0)))
+            return builder.finish(maxBytes: .max, decode: { _ in Array(texts.removeFirst().utf8) })
+        }
+        #expect((parts == nil) == changes)
+    }
+
     @Test("an empty segment has an empty index")
     func empty() throws {
         try IndexedDocuments([[UInt8]]()).withIndex { index in
