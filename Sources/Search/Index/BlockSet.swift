@@ -39,6 +39,12 @@ package struct BlockSet: Hashable, Sendable {
     mutating func insert(_ range: Range<Int>) {
         var block = range.lowerBound
         while block < range.upperBound {
+            if block & 63 == 0, range.upperBound - block >= 64 {
+                let full = block >> 6..<range.upperBound >> 6
+                words.replaceSubrange(full, with: repeatElement(.max, count: full.count))
+                block = full.upperBound << 6
+                continue
+            }
             let end = min(range.upperBound, (block | 63) + 1)
             words[block >> 6] |= (UInt64.max >> UInt64(64 - (end - block))) << UInt64(block & 63)
             block = end

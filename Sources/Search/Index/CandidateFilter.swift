@@ -5,9 +5,9 @@ struct CandidateFilter {
 
     private let index: TrigramIndexView
 
-    /// The most lists that are read for one string. They are the shortest, so that the rarest
-    /// trigrams of this segment decide.
-    static let maxListsPerString = 16
+    /// The number of lists that are looked up together. They are read shortest first, so that the
+    /// trigrams that are rare in this segment decide. Most segments need no second group.
+    private static let groupSize = 8
     /// Alternatives with at most this many trigrams in total are always looked up.
     private static let cheapListCount = 32
     /// Estimated costs, as the number of bytes that could be scanned in the same time: to look up a
@@ -18,6 +18,14 @@ struct CandidateFilter {
 
     /// Keeps the blocks that may contain all of `trigrams`, and drops the unindexed ones.
     func keep(_ trigrams: [Trigram], in set: inout BlockSet) throws(CorruptIndex) {
+        for start in stride(from: 0, to: trigrams.count, by: Self.groupSize) where !set.isEmpty {
+            try keep(group: trigrams[start...].prefix(Self.groupSize), in: &set)
+        }
+    }
+
+    private func keep(group trigrams: ArraySlice<Trigram>, in set: inout BlockSet)
+        throws(CorruptIndex)
+    {
         var lists: [PostingList] = []
         for trigram in trigrams {
             guard let list = index.list(of: trigram) else { throw CorruptIndex() }
@@ -30,7 +38,7 @@ struct CandidateFilter {
         }
         lists.sort { $0.range.count < $1.range.count }
         var binary: BlockSet?
-        for list in lists.prefix(Self.maxListsPerString) {
+        for list in lists {
             if !list.trigram.isPrintable, binary == nil {
                 binary = try blocks(with: .binaryMarker, among: set)
             }
@@ -45,7 +53,7 @@ struct CandidateFilter {
     /// Keeps the blocks that may contain all trigrams of one of the alternatives, unless reading
     /// their lists would take longer than it can save.
     func keep(anyOf alternatives: [[Trigram]], in set: inout BlockSet) throws(CorruptIndex) {
-        let listCount = alternatives.reduce(0) { $0 + min($1.count, Self.maxListsPerString) }
+        let listCount = alternatives.reduce(0) { $0 + min($1.count, 2 * Self.groupSize) }
         if listCount > Self.cheapListCount {
             let blockBytes = index.segmentBytes / max(1, index.blockCount) + Self.candidateCost
             let cost = listCount * (Self.lookupCost + Self.wordCost * set.words.count)
@@ -62,10 +70,10 @@ struct CandidateFilter {
 
     /// Returns the members of `set` that have a marker.
     func blocks(with marker: Trigram, among set: BlockSet) throws(CorruptIndex) -> BlockSet {
+        guard let list = index.list(of: marker) else { throw CorruptIndex() }
+        guard !list.range.isEmpty else { return BlockSet(blockCount: set.blockCount) }
         var marked = set
-        guard index.list(of: marker)?.intersect(&marked, index.postings) == true else {
-            throw CorruptIndex()
-        }
+        guard list.intersect(&marked, index.postings) else { throw CorruptIndex() }
         return marked
     }
 

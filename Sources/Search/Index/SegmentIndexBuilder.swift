@@ -21,7 +21,7 @@
     /// is not valid UTF-8.
     private static let bytesPerInvalidByte = 32
     /// The number of bytes indexed between calls to `shouldStop`.
-    private static let checkInterval = 256 << 10
+    private static let checkInterval = 4 << 10
 
     private let segment: UnsafeRawBufferPointer
     private let sliceSize: Int

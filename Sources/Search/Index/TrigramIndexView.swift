@@ -65,6 +65,8 @@ package struct TrigramIndexView: Sendable {
         var next = range.lowerBound
         let end = min(range.upperBound, documentCount)
         while next < end, found.count < limit {
+            next = candidates.first(in: next..<end) ?? end
+            guard next < end else { break }
             let (first, last) = (next & ~63, min(end, (next | 63) + 1))
             var members = candidates.words[next >> 6] & UInt64.max << UInt64(next - first)
             members &= UInt64.max >> UInt64(64 - (last - first))

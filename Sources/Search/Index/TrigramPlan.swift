@@ -19,7 +19,7 @@ package struct TrigramPlan: Sendable {
     private let jsonClauses: [[JSONString]]
 
     /// The maximum number of trigrams looked up for one string.
-    private static let maxTrigrams = 64
+    private static let maxTrigrams = 32
     private static let maxClauses = 6
 
     package init(_ query: GrepQuery) throws(PatternError) {

@@ -1,4 +1,5 @@
 import CLinux
+import Glibc
 import GrepvineScan
 import GrepvineSearch
 import GrepvineTransport
@@ -38,6 +39,7 @@ final class IndexThread: @unchecked Sendable {
 
     private func run() {
         grepvine_lower_thread_priority(39)
+        grepvine_shorten_time_slice()
         // Scratch memory, reused by consecutive index builds and released when the thread is idle.
         var workspace: IndexBuildBuffers?
         func releaseBuffers() {
@@ -49,7 +51,13 @@ final class IndexThread: @unchecked Sendable {
             for (task, directory) in batch where !tasks.hasClosed {
                 let buffers = workspace ?? IndexBuildBuffers()
                 workspace = buffers
-                _ = reports.post(task.run(in: buffers, directory: directory) { tasks.hasClosed })
+                let report = task.run(in: buffers, directory: directory) {
+                    // A search that yields to this thread would otherwise wait for the kernel's
+                    // next scheduler tick.
+                    sched_yield()
+                    return tasks.hasClosed
+                }
+                _ = reports.post(report)
             }
         }
     }
