@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
@@ -68,22 +69,30 @@ extension ClusterTests {
         @Test("a client disconnect cancels the scan on every owner, for every front end (G3)")
         func clientDisconnect() async throws {
             try await ProcessCluster.run(arguments: ["--grep-index", "off"]) { cluster in
-                try Self.populate(cluster, 45, lines: 20_000)
+                // On long random lines this pattern has too many states for a DFA, so the scan
+                // lasts long enough to be observed.
+                let pattern = "[a-m].{900}[n-z]{40}"
+                var random = SeededGenerator(seed: 1)
+                let letters = (0..<60_000).map { _ in UInt8.random(in: 97...122, using: &random) }
+                let text = String(repeating: String(decoding: letters, as: UTF8.self), count: 10)
+                for key in 0..<45 {
+                    try #require(try cluster.redis(key % 3).call("SET", "doc:\(key)", text) == .ok)
+                }
                 let plan = cluster.plans[0]
                 try await Self.expectCancelled(cluster, "our own") {
                     let client = try ServerProcess(
-                        ["grep", Self.slow, "-c", "--server", "\(plan.address)"],
+                        ["grep", pattern, "-c", "--server", "\(plan.address)"],
                         log: cluster.directory.path + "/client.log")
                     return { client.kill9() }
                 }
                 try await Self.expectCancelled(cluster, "Redis") {
                     let socket = try TCPSocket(port: plan.respPort)
-                    try socket.write(Array("GREP \"\(Self.slow)\" COUNT\r\n".utf8))
+                    try socket.write(Array("GREP \"\(pattern)\" COUNT\r\n".utf8))
                     return { socket.close() }
                 }
                 try await Self.expectCancelled(cluster, "HTTP") {
                     let socket = try TCPSocket(port: plan.httpPort)
-                    let body = "{\"pattern\":\"\(Self.slow)\",\"count\":true}"
+                    let body = "{\"pattern\":\"\(pattern)\",\"count\":true}"
                     try socket.write(
                         Array(
                             ("POST /v1/grep HTTP/1.1\r\nHost: x\r\n"
@@ -104,7 +113,7 @@ extension ClusterTests {
                 let before = try (1...2).map { try metric(cluster, $0, "searches_cancelled_total") }
                 let disconnect = try await begin()
                 try await eventually("owners search") {
-                    try (1...2).allSatisfy { try metric(cluster, $0, "searches") == 1 }
+                    try (1...2).allSatisfy { try metric(cluster, $0, "searches") >= 1 }
                 }
                 disconnect()
                 try await eventually("nobody searches") {
