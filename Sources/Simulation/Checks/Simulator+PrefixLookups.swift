@@ -15,10 +15,11 @@ extension Simulator {
             if starts.contains(where: { record.key.starts(with: $0) }) { expected.append(record) }
             return true
         }
-        func addresses(_ records: some Sequence<RecordView>) -> [UnsafeRawPointer] {
-            records.filter { !$0.isTombstone }.map(\.start).sorted()
+        // While a segment is being spilled, the key index points to stubs of its records.
+        func values(_ records: some Sequence<RecordView>) -> [String] {
+            records.filter { !$0.isTombstone }.map { "\(Array($0.key)) \($0.version)" }.sorted()
         }
-        if addresses(found.joined()) != addresses(expected) {
+        if values(found.joined()) != values(expected) {
             violations.append("a lookup by prefix on \(machine.name) differs from its key index")
         }
     }
