@@ -21,7 +21,7 @@ struct SlotIndexTests {
         #expect(index.count == model.count)
     }
 
-    @Test("entries with the same key are told apart by their slots")
+    @Test("entries with the same key are distinguished by their slots")
     func duplicates() {
         var index = SlotIndex()
         let slots = (0..<3).map { _ in index.insert(7) }

@@ -20,7 +20,7 @@ struct JSONStringEscaperTests {
         return (isValid, buffer.bytes)
     }
 
-    @Test("each character is escaped alike at the edges of blocks and pieces")
+    @Test("each character is escaped identically at block and step boundaries")
     func everywhere() {
         for (text, escaped) in Self.escapes {
             for offset in Array(0...17) + [126, 127, 128, 1022, 1023, 1024] {

@@ -8,9 +8,9 @@ extension IOBuffer {
         let start = count
         var escaper = JSONStringEscaper(text)
         while escaper.remaining > 0 {
-            let piece = min(escaper.remaining, 1024)
-            let output = writer(reserving: piece * JSONStringEscaper.maxExpansion)
-            commit(escaper.escape(piece, to: output))
+            let step = min(escaper.remaining, 1024)
+            let output = writer(reserving: step * JSONStringEscaper.maxExpansion)
+            commit(escaper.escape(step, to: output))
         }
         if escaper.isASCII { return true }
         if String(validating: text.assumingMemoryBound(to: UInt8.self), as: UTF8.self) != nil {

@@ -1,4 +1,4 @@
-/// Escapes UTF-8 text for a JSON string, a bounded piece at a time.
+/// Escapes UTF-8 text for a JSON string, in bounded steps.
 ///
 /// Besides what JSON requires, it escapes U+0085, U+2028 and U+2029, because some readers of JSON
 /// Lines would end the record there.

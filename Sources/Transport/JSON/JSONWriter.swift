@@ -239,8 +239,8 @@ package struct JSONWriter {
         bytes.append(UInt8(ascii: "\""))
         var escaper = JSONStringEscaper(UnsafeRawBufferPointer(utf8))
         let capacity = 128 * JSONStringEscaper.maxExpansion
-        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: capacity) { piece in
-            while escaper.remaining > 0, let start = piece.baseAddress {
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: capacity) { buffer in
+            while escaper.remaining > 0, let start = buffer.baseAddress {
                 let count = escaper.escape(capacity / JSONStringEscaper.maxExpansion, to: start)
                 bytes.append(contentsOf: UnsafeBufferPointer(start: start, count: count))
             }
