@@ -1,0 +1,7 @@
+# Settings for the Swift Package Index, which hosts the documentation. Its build needs the Debian
+# packages zlib1g-dev, libssl-dev and libmsgpack-dev.
+version: 1
+builder:
+  configs:
+    - platform: linux
+      documentation_targets: [GrepvineClient, GrepvineServer, GrepvineTesting]
