@@ -71,6 +71,9 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
     /// MiB, fits a 16 MiB value and its key.
     public var maxFrame = 17 << 20
+    /// The settings of the near cache, which answers repeated reads from the memory of the process.
+    /// The default, nil, turns it off.
+    public var nearCache: GrepvineNearCacheConfiguration?
     /// How long a client-coordinated read or write waits for a replica's reply. Only tests may
     /// raise it, because nodes assume that no operation stays open much longer (design decision
     /// 0010).
@@ -119,6 +122,6 @@ extension ClientConfiguration {
             return "minBackoff is \(minBackoff), it must be positive and at most"
                 + " maxBackoff (\(maxBackoff))"
         }
-        return nil
+        return nearCache?.validationError
     }
 }
