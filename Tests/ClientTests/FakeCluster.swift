@@ -65,7 +65,8 @@ struct FakeCluster {
         case .members: .members([])
         case .settings: .settings([SettingReport(name: "name", value: name, origin: "default")])
         case .ingest: .ingested(IngestResult())
-        case .job, .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos, .health,
+        case .trackedGet, .invalidations, .job, .grep, .grepNext, .grepCancel, .explain, .keyring,
+            .repair, .chaos, .health,
             .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord:
             .failure(Failure(.badRequest, "not here"))
         }

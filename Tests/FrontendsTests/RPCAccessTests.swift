@@ -14,6 +14,9 @@ struct RPCAccessTests {
     private static func request(_ opcode: Request.Opcode, key: Key) -> Request {
         switch opcode {
         case .get: .get(key, nil)
+        case .trackedGet: .trackedGet(key)
+        // A wrong sequence number is answered at once.
+        case .invalidations: .invalidations(after: .max)
         case .set: .set(key, value: [1], .bytes, .never, nil)
         case .delete: .delete(key, nil)
         case .expire: .expire(key, .after(.seconds(60)), nil)
@@ -62,7 +65,9 @@ struct RPCAccessTests {
         }
         // Ingest checks the key of each document, and rejects those outside the prefix.
         #expect(
-            Set(allowed) == [.topology, .members, .grep, .grepNext, .grepCancel, .job, .ingest])
+            Set(allowed) == [
+                .invalidations, .topology, .members, .grep, .grepNext, .grepCancel, .job, .ingest,
+            ])
         #expect(try node.text(of: "other/a") == "needle theirs")
         for opcode in [Request.Opcode.atomic, .set, .get, .explain, .expire, .delete] {
             #expect(try client.failure(of: Self.request(opcode, key: "team/n")) == nil, "\(opcode)")

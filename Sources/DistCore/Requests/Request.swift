@@ -12,6 +12,13 @@ package enum Request: Hashable, Sendable {
     case expire(Key, Expiration, Consistency?)
     /// Runs an atomic read-modify-write command on one key (rule C1).
     case atomic(Key, AtomicCommand)
+    /// Reads a key at QUORUM for a client that caches it. The response is `.tracked` if the
+    /// connection now holds the key, and `.entry` if the result must not be cached. It needs
+    /// protocol version 8, and takes its turn among the connection's other requests for the key.
+    case trackedGet(Key, atLeast: Version? = nil)
+    /// Waits for invalidations of the keys that this connection holds. `after` is the sequence
+    /// number of the last `InvalidationBatch` received on the connection, or 0.
+    case invalidations(after: UInt64)
     /// Deletes every key in the cluster.
     case flush
     /// Starts a grep and opens a stream of hits. The response is the first batch.
@@ -59,6 +66,7 @@ extension Request {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange: false
         case .job(let request): request.isRepeatable
+        case .trackedGet, .invalidations: true
         case .ingest: false
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
@@ -87,6 +95,9 @@ public enum GrepvineExpiration: Hashable, Sendable {
 /// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Response: Hashable, Sendable {
     case entry(Entry?)
+    /// The result of a read whose key the connection now holds, whether it exists or not.
+    case tracked(Entry?)
+    indirect case invalidations(InvalidationBatch)
     case written(WriteReceipt)
     /// The reply of an atomic command and the version that it wrote or read; `.zero` if the key was
     /// absent.
@@ -124,7 +135,7 @@ extension Response {
     /// Total size in bytes of the values in the response.
     package var valueBytes: Int {
         switch self {
-        case .entry(let entry?): entry.value.count
+        case .entry(let entry?), .tracked(let entry?): entry.value.count
         case .atomic(let reply, _): reply.size
         default: 0
         }

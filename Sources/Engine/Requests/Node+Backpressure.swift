@@ -52,7 +52,8 @@ extension Node {
             command.size + CollectionPageRequest.maxPageSize
         case .atomic(let key, let operation):
             operation.size + key.bytes.withUnsafeBytes { expectedBytes($0) }
-        case .get(let key, _, _), .delete(let key, _, _), .expire(let key, _, _):
+        case .get(let key, _, _), .delete(let key, _, _), .expire(let key, _, _),
+            .trackedGet(let key, _):
             key.bytes.withUnsafeBytes { expectedBytes($0) }
         default: nil
         }

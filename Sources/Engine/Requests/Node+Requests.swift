@@ -9,7 +9,7 @@ extension Node {
         _ request: Request, _ id: RequestID, deadline: Duration?, isHeld: Bool = false
     ) {
         switch request {
-        case .grepNext, .grepCancel: break
+        case .grepNext, .grepCancel, .invalidations: break
         default: if id.session != RequestID.jobSession { context.metrics.requests += 1 }
         }
         var end = context.operationDeadline
@@ -70,6 +70,8 @@ extension Node {
             reads.read(
                 key, level: level, atLeast: atLeast ?? written, purpose: .get(id, others),
                 deadline: end, &context, &replica)
+        case .trackedGet(let key, let atLeast):
+            execute(.get(key, .quorum, atLeast: atLeast), id, after: written, until: end)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             guard validate(key, id), validate(value, contentType, id),
                 context.requireClusterTime(id),
@@ -159,6 +161,9 @@ extension Node {
     private mutating func start(_ request: Request, _ id: RequestID, deadline: Duration?) {
         switch request {
         case .get, .set, .delete, .expire, .atomic: break
+        case .trackedGet: break
+        case .invalidations:
+            context.reply(.failure(Failure(.notEnabled, "this node tracks no keys")), to: id)
         case .grep(let query):
             guard context.topology != nil else {
                 return context.reply(.failure(notReadyFailure), to: id)

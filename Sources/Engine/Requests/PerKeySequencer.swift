@@ -176,6 +176,7 @@ extension Request {
     /// The key by which this request is ordered; nil unless it reads or writes a single key.
     var orderedKey: Key? {
         switch self {
+        case .trackedGet(let key, _): key
         case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
             .expire(let key, _, _), .atomic(let key, _):
             key

@@ -70,7 +70,7 @@ struct RPCAuthorization {
         }
         var (timestamp, isRepeated) = (HybridTimestamp(rawValue: clock), false)
         switch request {
-        case .grepNext, .grepCancel: isRepeated = true
+        case .grepNext, .grepCancel, .invalidations: isRepeated = true
         case .set(_, _, _, _, _, let version?), .delete(_, _, let version?):
             timestamp = max(timestamp, version.clock)
         default: break

@@ -8,6 +8,9 @@ extension Request {
     var operation: Operation? {
         switch self {
         case .get(let key, _, _): Operation(.get, key, .read)
+        case .trackedGet(let key, _): Operation(.get, key, .read)
+        // A batch names only keys that the connection has read.
+        case .invalidations: Operation(.get)
         case .set(let key, _, _, _, _, _): Operation(.set, key, .write)
         case .delete(let key, _, _): Operation(.delete, key, .write)
         case .expire(let key, _, _): Operation(.expire, key, .write)
@@ -38,6 +41,7 @@ extension Request {
         switch self {
         case .flush: "flush all keys"
         case .ingest: nil
+        case .trackedGet, .invalidations: nil
         case .topologyChange(.join): "admit the waiting nodes"
         case .topologyChange(.leave(let names)): "leave: " + names.joined(separator: " ")
         case .topologyChange(.remove(let names, let force)):

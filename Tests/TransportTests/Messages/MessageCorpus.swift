@@ -59,6 +59,7 @@ enum MessageCorpus {
         .expire("k", .at(WallTime(milliseconds: .max)), .all),
         .grep(GrepQuery("foo|bar")), .grep(fullQuery), .grep(recentQuery),
         .grepNext(stream: .max), .grepCancel(stream: 0),
+        .trackedGet("k"), .trackedGet("k", atLeast: version), .invalidations(after: 7),
         .topology, .members, .explain("k"), .settings, .health, .keyring(.list),
         .keyring(.change([UInt8](repeating: 9, count: 90))),
         .repair(RepairRequest()),
@@ -121,6 +122,9 @@ enum MessageCorpus {
     static let responses: [Response] =
         [
             .entry(nil), .entry(entry(expiry: nil)),
+            .tracked(nil), .tracked(entry(expiry: nil)),
+            .invalidations(InvalidationBatch(sequence: 1, keys: ["k"], currentAt: .seconds(-1))),
+            .invalidations(InvalidationBatch(sequence: 2, dropsAll: true, currentAt: .zero)),
             .entry(entry(expiry: WallTime(milliseconds: 1_700_000_000_000))),
             .written(WriteReceipt(version: version, acks: 2, owners: 3, existed: false)),
             .hits(GrepBatch(stream: 1, hits: [], summary: nil)),

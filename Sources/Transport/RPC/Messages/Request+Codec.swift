@@ -28,12 +28,16 @@ extension Request {
         case access = 21
         case ingest = 22
         case job = 23
+        case trackedGet = 24
+        case invalidations = 25
 
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
             switch self {
             case .get, .delete, .expire: 4
             case .set: 7
+            case .trackedGet: 3
+            case .invalidations: 2
             case .ingest: 2
             case .atomic: 3
             case .job: 2
@@ -74,6 +78,11 @@ extension Request {
             writer.write(key)
             writer.writeArray(count: command.arguments.count)
             for argument in command.arguments { writer.write(binary: argument) }
+        case .trackedGet(let key, let atLeast):
+            writer.begin(.trackedGet)
+            writer.write(key)
+            writer.write(atLeast)
+        case .invalidations(let sequence): writer.begin(.invalidations, sequence)
         case .grep(let query):
             writer.begin(.grep)
             writer.write(query)
@@ -153,6 +162,9 @@ extension Request {
                     try reader.readList { (reader) throws(MsgpackError) in
                         try reader.readBytes()
                     }))
+        case .trackedGet:
+            self = .trackedGet(try reader.readKey(), atLeast: try reader.readOptionalVersion())
+        case .invalidations: self = .invalidations(after: try reader.readUInt())
         case .grep: self = .grep(try reader.readGrepQuery())
         case .grepNext: self = .grepNext(stream: try reader.readUInt())
         case .grepCancel: self = .grepCancel(stream: try reader.readUInt())

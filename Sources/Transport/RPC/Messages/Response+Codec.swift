@@ -22,6 +22,8 @@ extension Response {
         case access = 16
         case ingested = 17
         case job = 18
+        case tracked = 19
+        case invalidations = 20
     }
 
     package func encoded() -> [UInt8] {
@@ -37,6 +39,12 @@ extension Response {
         case .entry(let entry):
             writer.begin(.entry)
             if let entry { writer.write(entry) } else { writer.writeNil() }
+        case .tracked(let entry):
+            writer.begin(.tracked)
+            if let entry { writer.write(entry) } else { writer.writeNil() }
+        case .invalidations(let batch):
+            writer.begin(.invalidations)
+            writer.write(batch)
         case .written(let receipt):
             writer.begin(.written)
             writer.write(receipt)
@@ -110,6 +118,8 @@ extension Response {
     private init(_ tag: Tag, from reader: inout MsgpackReader) throws(MsgpackError) {
         switch tag {
         case .entry: self = .entry(try reader.readNilIfPresent() ? nil : try reader.readEntry())
+        case .tracked: self = .tracked(try reader.readNilIfPresent() ? nil : try reader.readEntry())
+        case .invalidations: self = .invalidations(try reader.readInvalidationBatch())
         case .written: self = .written(try reader.readReceipt())
         case .commandReply:
             try reader.enterArray(2)
