@@ -74,6 +74,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The settings of the near cache, which answers repeated reads from the memory of the process.
     /// The default, nil, turns it off.
     public var nearCache: GrepvineNearCacheConfiguration?
+    /// The destinations of the client's logs, metrics and spans. By default there are none.
+    public var hooks = GrepvineHooks()
     /// How long a client-coordinated read or write waits for a replica's reply. Only tests may
     /// raise it, because nodes assume that no operation stays open much longer (design decision
     /// 0010).

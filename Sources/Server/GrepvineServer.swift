@@ -154,21 +154,21 @@ public final class GrepvineServer: @unchecked Sendable {
     }
 
     /// Binds the ports, loads the data directory and creates the node, which passes its log events
-    /// to a closure. Nothing is sent until `run()` is called.
+    /// to a logger. Nothing is sent until `run()` is called.
     ///
     /// - Parameters:
     ///   - configuration: The server's settings.
-    ///   - log: Receives the events of all levels. It runs on the node's thread and must not block.
+    ///   - logger: Receives the events. It runs on the node's thread and must not block.
     /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
     ///   keys or certificates are invalid, the node would be insecure (see `allowsInsecure`), or
     ///   the node or cluster name exceeds 64 bytes.
     public convenience init(
         _ configuration: GrepvineServerConfiguration,
-        log: @escaping @Sendable (NodeLogEvent) -> Void
+        logger: any GrepvineLogger
     ) throws {
         let configuration = configuration.named
         try self.init(
-            configuration, log: LogWriter(node: configuration.node.name, handler: log))
+            configuration, log: LogWriter(node: configuration.node.name, logger: logger))
     }
 
     /// Binds the ports, loads the data directory and creates the node. Nothing is sent until the

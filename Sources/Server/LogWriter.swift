@@ -30,7 +30,7 @@ package struct LogWriter: Sendable {
     private let node: String
     private var dropped: Int64 = 0
     /// If set, receives the events instead of the descriptor.
-    private var handler: (@Sendable (NodeLogEvent) -> Void)?
+    private var logger: (any GrepvineLogger)?
 
     /// Creates a writer for `descriptor`. A nil `format` selects text on a terminal and JSON
     /// otherwise.
@@ -44,19 +44,21 @@ package struct LogWriter: Sendable {
         self.node = node
     }
 
-    /// Creates a writer that passes every event to `handler`, on the thread that logs it.
-    package init(node: String, handler: @escaping @Sendable (NodeLogEvent) -> Void) {
+    /// Creates a writer that passes events to `logger`, on the thread that logs them.
+    package init(node: String, logger: any GrepvineLogger) {
         self.init(node: node, format: .text, minimum: .debug)
-        self.handler = handler
+        self.logger = logger
     }
 
     /// Returns whether events of this level are logged. Check this before building an expensive
     /// event.
-    package func isEnabled(_ level: LogEvent.Level) -> Bool { level >= minimum }
+    package func isEnabled(_ level: LogEvent.Level) -> Bool {
+        logger?.isEnabled(GrepvineLogEvent.Level(level)) ?? (level >= minimum)
+    }
 
     package mutating func write(_ event: LogEvent, at time: WallTime) {
         guard isEnabled(event.level) else { return }
-        if let handler { return handler(NodeLogEvent(event, node: node, at: time)) }
+        if let logger { return logger.log(GrepvineLogEvent(event, node: node, at: time)) }
         guard isWritable else {
             dropped += 1
             return

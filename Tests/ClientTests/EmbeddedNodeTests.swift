@@ -35,8 +35,9 @@ struct EmbeddedNodeTests {
 
     @Test("cancelling run() stops the node cleanly and logs the shutdown")
     func cancelled() async throws {
-        let events = Journal<NodeLogEvent>()
-        let server = try Server(Self.configuration) { events.add($0) }
+        let events = Journal<GrepvineLogEvent>()
+        let server = try Server(
+            Self.configuration, logger: GrepvineClosureLogger { events.add($0) })
         let running = Task { try await server.run() }
         try await server.whenReady()
         let again = await thrown { try await server.run() }
@@ -56,7 +57,9 @@ struct EmbeddedNodeTests {
 
     @Test("two unnamed nodes on ephemeral ports get distinct names")
     func names() throws {
-        let servers = try (0..<2).map { _ in try Server(Self.configuration) { _ in } }
+        let servers = try (0..<2).map { _ in
+            try Server(Self.configuration, logger: GrepvineClosureLogger { _ in })
+        }
         let names = Set(servers.map(\.configuration.node.name))
         #expect(names.count == 2 && !names.contains(""))
     }
