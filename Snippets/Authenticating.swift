@@ -11,13 +11,13 @@ configuration.credentials = ProcessInfo.processInfo.environment["GREPVINE_TOKEN"
 }
 
 try await withClient(configuration) { client in
-    do throws(GrepvineFailure) {
+    do {
         print(try await client.get("team/plan")?.text ?? "nothing")
-    } catch {
-        switch error.code {
+    } catch let failure as GrepvineFailure {
+        switch failure.code {
         case .unauthenticated: print("the token is missing, wrong, expired or revoked")
         case .permissionDenied: print("the token does not cover this key")
-        default: throw error
+        default: throw failure
         }
     }
 }

@@ -11,8 +11,7 @@ try await withClient(configuration) { client in
     query.keyPrefix = Array("logs/".utf8)
     query.limit = 100
 
-    // `do throws(…)` gives `error` the type `GrepvineFailure` in the catch block.
-    do throws(GrepvineFailure) {
+    do {
         // Leaving the loop, by `break` or by an error, stops the search on every node.
         for try await event in client.grep(query) {
             switch event {
@@ -27,7 +26,7 @@ try await withClient(configuration) { client in
                 print("\(summary.missingPartitions) of 1,024 partitions were not searched")
             }
         }
-    } catch {
-        print(error.code, error.isRetryable)
+    } catch let failure as GrepvineFailure {
+        print(failure.code, failure.isRetryable)
     }
 }

@@ -2,17 +2,15 @@
 
 import GrepvineClient
 
-func store(_ name: String, as key: GrepvineKey, with client: GrepvineClient)
-    async throws(GrepvineFailure)
-{
+func store(_ name: String, as key: GrepvineKey, with client: GrepvineClient) async throws {
     do {
         try await client.set(key, name, consistency: .quorum, timeout: .seconds(1))
-    } catch  where !error.isDefinite && error.version != nil {
+    } catch let failure as GrepvineFailure where !failure.isDefinite && failure.version != nil {
         // The write may have been applied. A retry with the same version is idempotent and never
         // overwrites a newer write.
         try await client.set(
-            key, name, consistency: .quorum, retrying: error.version, timeout: .seconds(5))
-    } catch  where error.isRetryable {
+            key, name, consistency: .quorum, retrying: failure.version, timeout: .seconds(5))
+    } catch let failure as GrepvineFailure where failure.isRetryable {
         // The write was not applied, and the failure may be transient.
         try await client.set(key, name, consistency: .quorum, timeout: .seconds(5))
     }

@@ -48,8 +48,6 @@ extension Client {
 public struct GrepStream: AsyncSequence, Sendable {
     /// A hit or the final summary.
     public typealias Element = GrepEvent
-    /// The error that iteration throws.
-    public typealias Failure = GrepvineFailure
 
     let client: Client
     let query: GrepQuery
@@ -72,14 +70,14 @@ public struct GrepStream: AsyncSequence, Sendable {
         fileprivate init(_ execution: GrepExecution) { self.execution = execution }
 
         /// Returns the next event, or nil after the summary. A thrown failure ends the stream.
-        public mutating func next() async throws(GrepvineFailure) -> GrepEvent? {
+        public mutating func next() async throws -> GrepEvent? {
             try await execution.next()
         }
 
         /// Returns the next event, or nil after the summary, for a caller isolated to `actor`.
         public mutating func next(
             isolation actor: isolated (any Actor)?
-        ) async throws(GrepvineFailure) -> GrepEvent? {
+        ) async throws -> GrepEvent? {
             try await execution.next()
         }
     }
@@ -115,7 +113,7 @@ private final class GrepExecution {
 
     deinit { close() }
 
-    func next() async throws(Failure) -> GrepEvent? {
+    func next() async throws -> GrepEvent? {
         while true {
             if next < hits.count {
                 let hit = hits[next]
@@ -128,8 +126,8 @@ private final class GrepExecution {
                 return .summary(last)
             }
             if case .ended = state { return nil }
-            do throws(Failure) {
-                if Task.isCancelled { throw .taskCancelled }
+            do {
+                try Task.checkCancellation()
                 try handleBatch(try await fetch())
             } catch {
                 close()
@@ -138,7 +136,7 @@ private final class GrepExecution {
         }
     }
 
-    private func fetch() async throws(Failure) -> PendingCall.Reply {
+    private func fetch() async throws -> PendingCall.Reply {
         let call: PendingCall
         switch state {
         case .fetching(let inFlight): call = inFlight
@@ -152,8 +150,8 @@ private final class GrepExecution {
         return await client.awaitReply(to: call)
     }
 
-    private func handleBatch(_ reply: PendingCall.Reply) throws(Failure) {
-        guard case .hits(let batch) = try reply.result.get() else {
+    private func handleBatch(_ reply: PendingCall.Reply) throws {
+        guard case .hits(let batch) = try reply.response() else {
             throw Failure.unexpectedResponse
         }
         (hits, next, summary) = (batch.hits, 0, batch.summary)

@@ -19,7 +19,7 @@ extension Client {
     @discardableResult
     public func increment(
         _ key: some GrepvineKeyConvertible, by amount: Int64 = 1, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> Int64 {
+    ) async throws -> Int64 {
         let (reply, _) = try await execute(AtomicCommand("incrby", "\(amount)"), on: key, timeout)
         guard case .integer(let sum) = reply else { throw Failure.unexpectedResponse.indefinite }
         return sum
@@ -179,9 +179,8 @@ extension Client {
             do {
                 if try await execute(command, on: name, timeout).reply == .ok { return start }
                 break
-            } catch {
-                guard error.isRetryable else { throw error }
-                reason = ": \(error.cause)"
+            } catch let failure as Failure where failure.isRetryable {
+                reason = ": \(failure.cause)"
             }
             try await Task.sleep(for: min(ttl / 20, max(.zero, deadline - SystemClock.instant())))
         }
@@ -196,7 +195,7 @@ extension Client {
     @discardableResult
     package func execute(
         _ command: AtomicCommand, on key: some GrepvineKeyConvertible, _ timeout: Duration?
-    ) async throws(Failure) -> (reply: CommandReply, version: Version) {
+    ) async throws -> (reply: CommandReply, version: Version) {
         let key = try validate(key)
         let outcome = try await send(
             .outcome(of: command, on: key), of: .owner(Partition(of: key)), timeout: timeout)

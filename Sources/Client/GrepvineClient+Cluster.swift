@@ -66,8 +66,8 @@ extension Client {
     /// - Throws: `unreachable` if the node cannot be reached, or `timedOut`.
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> [GrepvineMember] {
-        try await send(.members, at: address, timeout: timeout)
+    ) async throws -> [GrepvineMember] {
+        try await send(.members, of: PendingCall.Target(address), timeout: timeout)
     }
 
     /// Returns the placement of a key and how a node would serve it. Queries the node at `address`,
@@ -77,7 +77,9 @@ extension Client {
     ) async throws(Failure) -> KeyPlacement {
         try validate(key)
         let target = address.map(PendingCall.Target.node) ?? .owner(Partition(of: key))
-        return try await send(.placement(of: key), of: target, timeout: timeout)
+        return try await Failure.catching {
+            try await send(.placement(of: key), of: target, timeout: timeout)
+        }
     }
 
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,

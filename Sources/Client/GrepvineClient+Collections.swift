@@ -10,7 +10,7 @@ extension Client {
     /// the complete collection. Returns any other entry unchanged.
     func reassembled(
         _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
-    ) async throws(Failure) -> Entry? {
+    ) async throws -> Entry? {
         var entry = entry
         for _ in 0..<Self.maxAttempts {
             guard let root = entry, root.contentType.isChunked else { return entry }
@@ -33,7 +33,7 @@ extension Client {
     /// chunks, or nil for the current one. Returns nil if a chunk is missing.
     private func readPages(
         of key: Key, root: Entry?, _ timeout: Duration?
-    ) async throws(Failure) -> Entry? {
+    ) async throws -> Entry? {
         var root = root
         var bytes: [UInt8] = []
         var cursor = 0

@@ -22,7 +22,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, as type: Value.Type,
         consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> Value? {
+    ) async throws -> Value? {
         let key = key.grepvineKey
         guard let entry = try await get(key, consistency: consistency, timeout: timeout)
         else { return nil }
@@ -47,7 +47,7 @@ extension Client {
         expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         let bytes: [UInt8]
         do {
             bytes = Array(try configuration.jsonEncoder().encode(value))

@@ -23,7 +23,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         atLeast: GrepvineVersion? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineEntry? {
+    ) async throws -> GrepvineEntry? {
         let key = try validate(key)
         let entry = try await send(
             .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast),
@@ -44,7 +44,7 @@ extension Client {
     public func get(
         _ keys: some Sequence<GrepvineKey>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> [GrepvineKey: GrepvineEntry] {
+    ) async throws -> [GrepvineKey: GrepvineEntry] {
         let timeLimit = timeout ?? configuration.timeout
         let deadline = SystemClock.instant() + timeLimit
         // Use at most a quarter of `maxInFlight`, to leave capacity for other calls.
@@ -58,7 +58,7 @@ extension Client {
         while !unsent.isEmpty || !calls.isEmpty {
             let isSending = !unsent.isEmpty && calls.count < window
             let key = isSending ? unsent.removeFirst() : calls[0].key
-            do throws(Failure) {
+            do {
                 if isSending {
                     try validate(key)
                     let remaining = max(.zero, deadline - SystemClock.instant())
@@ -70,13 +70,11 @@ extension Client {
                 } else {
                     let (_, typedRequest, call) = calls.removeFirst()
                     entries[key] = try typedRequest.output(
-                        in: try await awaitReply(to: call).result.get())
+                        in: try await awaitReply(to: call).response())
                     window = min(window + 1, maxConcurrent)
                 }
-            } catch {
-                guard error.code == .overloaded, SystemClock.instant() < deadline else {
-                    throw error
-                }
+            } catch let failure as Failure where failure.code == .overloaded {
+                guard SystemClock.instant() < deadline else { throw failure }
                 unsent.append(key)
                 window = max(1, window / 2)
                 if calls.isEmpty { try await backOff(3) }
@@ -92,7 +90,7 @@ extension Client {
     public func get(
         _ keys: some Sequence<some StringProtocol>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> [GrepvineKey: GrepvineEntry] {
+    ) async throws -> [GrepvineKey: GrepvineEntry] {
         try await get(keys.map { Key($0) }, consistency: consistency, timeout: timeout)
     }
 
@@ -120,7 +118,7 @@ extension Client {
         contentType: GrepvineContentType = .bytes,
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         retrying version: GrepvineVersion? = nil, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         let key = try validate(key)
         let level = consistency ?? configuration.writeConsistency
         return try await write(
@@ -137,7 +135,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, _ text: String, expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         try await set(
             key, Array(text.utf8), contentType: .text, expiration: expiration,
             consistency: consistency, retrying: version, timeout: timeout)
@@ -158,7 +156,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         let key = try validate(key)
         let level = consistency ?? configuration.writeConsistency
         return try await write(.delete(key, level, retrying: version), key, timeout)
@@ -179,7 +177,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, after time: Duration,
         consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         try await setExpiration(key.grepvineKey, .after(time), consistency, timeout)
     }
 
@@ -198,7 +196,7 @@ extension Client {
         _ key: some GrepvineKeyConvertible, at time: GrepvineTime,
         consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         try await setExpiration(key.grepvineKey, .at(time), consistency, timeout)
     }
 
@@ -215,7 +213,7 @@ extension Client {
     public func persist(
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         try await setExpiration(key.grepvineKey, .never, consistency, timeout)
     }
 
@@ -231,7 +229,7 @@ extension Client {
     public func ttl(
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineTimeToLive {
+    ) async throws -> GrepvineTimeToLive {
         try await timeToLive(of: validate(key), consistency, timeout) { $0.expiry }
     }
 
@@ -239,12 +237,12 @@ extension Client {
     package func timeToLive(
         of key: Key, _ consistency: Consistency?, _ timeout: Duration? = nil,
         expiry: @Sendable (Entry) -> WallTime?
-    ) async throws(Failure) -> GrepvineTimeToLive {
+    ) async throws -> GrepvineTimeToLive {
         try validate(key)
         let typedRequest = TypedRequest.entry(of: key, consistency ?? configuration.readConsistency)
         let reply = try await reply(
             to: typedRequest.request, from: .owner(Partition(of: key)), timeout: timeout)
-        guard let entry = try typedRequest.output(in: try reply.result.get()) else {
+        guard let entry = try typedRequest.output(in: try reply.response()) else {
             return .absent
         }
         guard let expiry = expiry(entry) else { return .unlimited }
@@ -253,7 +251,7 @@ extension Client {
 
     private func setExpiration(
         _ key: Key, _ expiration: Expiration, _ consistency: Consistency?, _ timeout: Duration?
-    ) async throws(Failure) -> WriteReceipt {
+    ) async throws -> WriteReceipt {
         try validate(key)
         let level = consistency ?? configuration.writeConsistency
         return try await write(.expire(key, expiration, level), key, timeout)
@@ -261,7 +259,7 @@ extension Client {
 
     private func write(
         _ request: Request, _ key: Key, _ timeout: Duration?
-    ) async throws(Failure) -> WriteReceipt {
+    ) async throws -> WriteReceipt {
         try await send(
             .receipt(for: request), of: .owner(Partition(of: key)), timeout: timeout)
     }

@@ -18,9 +18,9 @@ import GrepvineTransport
 ///         …
 ///     }
 ///
-/// Every call has a timeout. Cancelling a task fails its call promptly with `cancelled` and does
-/// not affect other calls. Reads are retried on other nodes; a write is retried only if it cannot
-/// take effect twice.
+/// Every call has a timeout. A call throws a `GrepvineFailure`, or `CancellationError` as soon as
+/// its task is cancelled; a cancelled write may have been applied. Reads are retried on other
+/// nodes; a write is retried only if it cannot take effect twice.
 public final class GrepvineClient: Sendable {
     /// The configuration that the client was created with.
     public let configuration: GrepvineClientConfiguration
@@ -44,7 +44,7 @@ public final class GrepvineClient: Sendable {
     ///
     /// - Throws: `alreadyRunning` if `run()` was called before, `unavailable` if the event loop
     ///   fails, or any failure of `start()`.
-    public func run() async throws(GrepvineFailure) {
+    public func run() async throws {
         try beginRun()
         let lifecycle = lifecycle
         let failure = await withTaskCancellationHandler {
@@ -100,27 +100,27 @@ public func withClient<Value>(
 
 extension Client {
     /// Sends a request to the node at `address`, or to any node if it is nil, and returns the
-    /// result.
+    /// result. For the command line, so cancellation is a failure with the code `cancelled`.
     func send<Output>(
         _ typedRequest: TypedRequest<Output>, at address: Address?, timeout: Duration?
     ) async throws(Failure) -> Output {
-        try await send(
-            typedRequest, of: address.map(PendingCall.Target.node) ?? .anyNode(first: nil),
-            timeout: timeout)
+        try await Failure.catching {
+            try await send(typedRequest, of: PendingCall.Target(address), timeout: timeout)
+        }
     }
 
     func send<Output>(
         _ typedRequest: TypedRequest<Output>, of target: PendingCall.Target, timeout: Duration?
-    ) async throws(Failure) -> Output {
+    ) async throws -> Output {
         let reply = try await reply(to: typedRequest.request, from: target, timeout: timeout)
-        return try typedRequest.output(in: try reply.result.get())
+        return try typedRequest.output(in: try reply.response())
     }
 
     /// Sends a request and waits for its reply.
     func reply(
         to request: Request, from target: PendingCall.Target, timeout: Duration?
-    ) async throws(Failure) -> PendingCall.Reply {
-        if Task.isCancelled { throw .taskCancelled }
+    ) async throws -> PendingCall.Reply {
+        try Task.checkCancellation()
         let timeout = timeout ?? configuration.timeout
         return await awaitReply(to: try await submitOnceStarted(request, to: target, timeout))
     }
@@ -128,7 +128,7 @@ extension Client {
     /// Like `submit`, but waits within the timeout for another task to start the client.
     func submitOnceStarted(
         _ request: Request, to target: PendingCall.Target, _ timeout: Duration
-    ) async throws(Failure) -> PendingCall {
+    ) async throws -> PendingCall {
         if let call = try? submit(request, to: target, timeout: timeout) { return call }
         let deadline = SystemClock.instant() + timeout
         while !lifecycle.isStarted, SystemClock.instant() < deadline { try await backOff(2) }
@@ -137,9 +137,9 @@ extension Client {
     }
 
     /// Sleeps for a random time of up to 2^`exponent` milliseconds, and at most 512 milliseconds.
-    func backOff(_ exponent: Int) async throws(Failure) {
+    func backOff(_ exponent: Int) async throws {
         let delay = Duration.microseconds(Int.random(in: 0...1000 << min(exponent, 9)))
-        do { try await Task.sleep(for: delay) } catch { throw .taskCancelled }
+        try await Task.sleep(for: delay)
     }
 
     /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.

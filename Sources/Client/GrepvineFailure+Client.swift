@@ -32,6 +32,19 @@ extension Failure {
         }
     }
 
+    /// Converts the error of a client call. `CancellationError` becomes an indefinite `cancelled`,
+    /// because a cancelled write may have been applied.
+    package init(callError error: any Error) {
+        self = error as? Failure ?? Failure.taskCancelled.indefinite
+    }
+
+    /// Runs client calls for a caller that handles cancellation like any other failure.
+    package static func catching<Value>(
+        _ calls: () async throws -> Value
+    ) async throws(Failure) -> Value {
+        do { return try await calls() } catch { throw Failure(callError: error) }
+    }
+
     static let taskCancelled = Failure(.cancelled, "the task was cancelled")
     static let neverStarted = Failure(
         .notRunning, "the client is not running; call start() or run(), or use withClient")

@@ -38,7 +38,7 @@ public final class GrepvineSession: @unchecked Sendable {
     /// - Throws: `stale` if no responding owner has the version, or any other failure of
     ///   `GrepvineClient.get`.
     public func get(_ key: some GrepvineKeyConvertible, timeout: Duration? = nil)
-        async throws(GrepvineFailure)
+        async throws
         -> GrepvineEntry?
     {
         let minVersion = lock.withLock { seen.minVersion(of: key.grepvineKey) }
@@ -65,7 +65,7 @@ public final class GrepvineSession: @unchecked Sendable {
         contentType: GrepvineContentType = .bytes,
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         let receipt = try await client.set(
             key, value, contentType: contentType, expiration: expiration,
             consistency: consistency, timeout: timeout)
@@ -80,7 +80,7 @@ public final class GrepvineSession: @unchecked Sendable {
     public func set(
         _ key: some GrepvineKeyConvertible, _ text: String, expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         try await set(
             key, Array(text.utf8), contentType: .text, expiration: expiration,
             consistency: consistency, timeout: timeout)
@@ -93,7 +93,7 @@ public final class GrepvineSession: @unchecked Sendable {
     public func delete(
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws(GrepvineFailure) -> GrepvineWriteReceipt {
+    ) async throws -> GrepvineWriteReceipt {
         let receipt = try await client.delete(key, consistency: consistency, timeout: timeout)
         record(receipt.version, of: key)
         return receipt

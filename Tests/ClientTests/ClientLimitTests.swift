@@ -33,13 +33,12 @@ struct ClientLimitTests {
         var configuration = ClientConfiguration(seeds: [node.address])
         configuration.maxInFlight = 1
         try await withClient(configuration) { client in
-            let waiting = Task { await thrown { try await client.get("a") } }
+            let waiting = Task { await throwsCancellation { try await client.get("a") } }
             await node.requests.count(1)
             let failure = await thrown { try await client.get("b") }
             #expect(failure?.code == .overloaded)
             waiting.cancel()
-            let cancelled = await waiting.value
-            #expect(cancelled?.code == .cancelled)
+            #expect(await waiting.value)
         }
     }
 

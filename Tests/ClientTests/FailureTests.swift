@@ -68,14 +68,12 @@ struct FailureTests {
         defer { cluster.stop() }
         cluster.holdData()
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
-            let doomed = Task { await thrown { try await client.set("doomed", "v") } }
+            let doomed = Task { await throwsCancellation { try await client.set("doomed", "v") } }
             let first = await cluster.nodes[0].data(1)
             async let other = client.get("other")
             let all = await cluster.nodes[0].data(2)
             doomed.cancel()
-            let failure = await doomed.value
-            #expect(failure?.code == .cancelled)
-            #expect(failure?.isDefinite == false)
+            #expect(await doomed.value)
             cluster.nodes[0].reply(first[0], .written(FakeCluster.receipt))
             cluster.nodes[0].reply(all[1], .entry(FakeCluster.entry("alive")))
             let text = try await other?.text
@@ -92,11 +90,9 @@ struct FailureTests {
             try await client.set("k", "v")
             let task = Task {
                 withUnsafeCurrentTask { $0?.cancel() }
-                return await thrown { try await client.set("never", "v") }
+                return await throwsCancellation { try await client.set("never", "v") }
             }
-            let failure = await task.value
-            #expect(failure?.code == .cancelled)
-            #expect(failure?.isDefinite == true)
+            #expect(await task.value)
             try await client.set("k", "w")
         }
         #expect(cluster.nodes[0].data.count == 2)

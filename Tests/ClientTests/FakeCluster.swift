@@ -115,3 +115,13 @@ func thrown<Value>(_ body: () async throws -> Value) async -> Failure? {
         return error as? Failure
     }
 }
+
+/// Returns whether `body` throws `CancellationError`.
+func throwsCancellation<Value>(_ body: () async throws -> Value) async -> Bool {
+    do {
+        _ = try await body()
+        return false
+    } catch {
+        return error is CancellationError
+    }
+}

@@ -149,12 +149,11 @@ struct GrepTests {
         cluster.nodes[0].onRequest { _ in .hold }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let loop = Task {
-                await thrown { for try await _ in client.grep(GrepQuery("x")) {} }
+                await throwsCancellation { for try await _ in client.grep(GrepQuery("x")) {} }
             }
             let received = await cluster.nodes[0].data(1)
             loop.cancel()
-            let failure = await loop.value
-            #expect(failure?.code == .cancelled)
+            #expect(await loop.value)
             cluster.nodes[0].reply(received[0], .hits(Self.batch(0, of: 3)))
             let requests = await cluster.nodes[0].data(2)
             #expect(requests.last?.request == .grepCancel(stream: 5))
@@ -189,11 +188,11 @@ struct GrepTests {
         cluster.nodes[0].onRequest { _ in .reply(.failure(nodeFailure)) }
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             var events = client.grep(GrepQuery("(")).makeAsyncIterator()
-            do throws(Failure) {
+            do {
                 _ = try await events.next()
                 Issue.record("expected a failure")
             } catch {
-                #expect(error == nodeFailure)
+                #expect(error as? Failure == nodeFailure)
             }
             let after = try await events.next()
             #expect(after == nil)

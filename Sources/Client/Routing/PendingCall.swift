@@ -16,6 +16,9 @@ import Synchronization
         case node(Address)
         /// Only the connection with this token, on which a grep stream was opened.
         case connection(UInt64)
+
+        /// The node at `address`, or any node if it is nil.
+        init(_ address: Address?) { self = address.map(Self.node) ?? .anyNode(first: nil) }
     }
 
     /// The result of a call, with the connection and cluster time at which it arrived.
@@ -25,6 +28,15 @@ import Synchronization
         var connection: UInt64 = 0
         /// The cluster time at completion; nil if no node has replied yet.
         var time: WallTime?
+
+        /// Returns the response. Throws the failure, or `CancellationError` if the call ended
+        /// because the current task was cancelled.
+        func response() throws -> Response {
+            if case .failure(let failure) = result, failure.code == .cancelled {
+                try Task.checkCancellation()
+            }
+            return try result.get()
+        }
     }
 
     /// The bits of `handover`. The side that sets the second one resumes the waiting task.

@@ -74,7 +74,9 @@ struct RestoreWriter {
         var attempt = 1
         while true {
             do throws(Failure) {
-                let reply = try await client.execute(part, on: key, nil).reply
+                let reply = try await Failure.catching {
+                    try await client.execute(part, on: key, nil)
+                }.reply
                 if case .integer(let checkpoint) = reply { return checkpoint }
                 break
             } catch {

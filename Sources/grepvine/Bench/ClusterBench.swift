@@ -186,7 +186,7 @@ struct ClusterBenchWorkload: Sendable {
         while now < end {
             let number = keys.next()
             let key = operation == .incr ? counter(number) : self.key(number)
-            do throws(Failure) {
+            do {
                 switch operation {
                 case .get:
                     let entry = try await client.get(key, consistency: level)

@@ -101,12 +101,12 @@ struct BulkKeyDeleter {
                 while inFlight < Self.maxInFlight, abortError == nil, let key = waiting.popFirst() {
                     inFlight += 1
                     group.addTask {
-                        do throws(Failure) {
+                        do {
                             let receipt = try await client.delete(
                                 key, consistency: level, retrying: version)
                             return (key, .success(receipt.existed))
                         } catch {
-                            return (key, .failure(error))
+                            return (key, .failure(Failure(callError: error)))
                         }
                     }
                 }

@@ -24,7 +24,7 @@ struct EntryReader {
         from keys: inout ArraySlice<Key>
     ) async throws(Failure) -> [(key: Key, result: Result<Entry, Failure>)] {
         let batch = keys.prefix(batchSize)
-        let results = try await read(batch)
+        let results = try await Failure.catching { try await read(batch) }
         keys.removeFirst(batch.count)
         let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
         batchSize =
@@ -38,19 +38,18 @@ struct EntryReader {
 
     private func read(
         _ keys: ArraySlice<Key>
-    ) async throws(Failure) -> [Key: Result<Entry, Failure>] {
+    ) async throws -> [Key: Result<Entry, Failure>] {
         do {
             return try await client.get(keys, consistency: level).mapValues { .success($0) }
-        } catch {
-            guard error.affectsOneKey else { throw error }
+        } catch let failure as Failure where failure.affectsOneKey {
+            // Find the affected keys by reading each key alone.
         }
         var results: [Key: Result<Entry, Failure>] = [:]
         for key in keys {
             do {
                 results[key] = try await client.get(key, consistency: level).map { .success($0) }
-            } catch {
-                guard error.affectsOneKey else { throw error }
-                results[key] = .failure(error)
+            } catch let failure as Failure where failure.affectsOneKey {
+                results[key] = .failure(failure)
             }
         }
         return results

@@ -26,6 +26,10 @@ struct KeyPager {
     /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
     /// meanwhile.
     mutating func next(_ client: Client) async throws(Failure) -> [Key] {
+        try await Failure.catching { try await fetch(client) }
+    }
+
+    private mutating func fetch(_ client: Client) async throws -> [Key] {
         var keys: [Key] = []
         isFinished = true
         for try await event in client.grep(query) {

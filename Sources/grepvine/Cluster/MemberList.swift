@@ -18,7 +18,7 @@ extension MemberList {
                     return MemberList(topology, statuses)
                 }
             }
-            throw error
+            throw Failure(callError: error)
         }
     }
 

@@ -130,8 +130,10 @@ extension Client {
     ) async throws(Failure) {
         for attempt in 1... {
             do throws(Failure) {
-                try await set(
-                    key, bytes, contentType: type, expiration: expiration, consistency: level)
+                _ = try await Failure.catching {
+                    try await set(
+                        key, bytes, contentType: type, expiration: expiration, consistency: level)
+                }
                 return
             } catch {
                 guard error.isRetryable, attempt < Self.maxAttempts, !Task.isCancelled else {
