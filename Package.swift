@@ -55,9 +55,18 @@ let below: [Target.Dependency] = [
 /// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
 let nodeModules: [Target.Dependency] = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
 
+/// The pkg-config name of msgpack-c, which locates Homebrew's copy. On Linux the name depends on the
+/// version, so the compiler's search paths find the library and its header selects the name to link.
+#if os(macOS)
+    let msgpackPackage: String? = "msgpack-c"
+#else
+    let msgpackPackage: String? = nil
+#endif
+
 let package = Package(
     name: "grepvine",
-    platforms: [.macOS(.v15)],
+    // Only `GrepvineClient` is meant for macOS. It uses `Array.span`, which needs macOS 26.
+    platforms: [.macOS(.v26)],
     products: [
         .library(name: "GrepvineClient", targets: ["GrepvineClient"]),
         .library(name: "GrepvineNode", targets: ["GrepvineServer"]),
@@ -72,9 +81,9 @@ let package = Package(
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Search", safe: true, ["GrepvineDistCore"], with: alwaysOptimised),
         // Edges: memory and sockets.
-        library("Storage", ["GrepvineDistCore", "CLinux"], with: inlining),
+        library("Storage", ["GrepvineDistCore", "CPOSIX", "CLinux"], with: inlining),
         library(
-            "Transport", ["GrepvineDistCore", "CLinux", "CMsgpack", "CZlib", "COpenSSL"],
+            "Transport", ["GrepvineDistCore", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
             with: inlining),
         // Whole.
         library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"]),
@@ -88,7 +97,7 @@ let package = Package(
                 "GrepvineDistCore", "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine",
                 "CLua",
             ]),
-        library("Server", below + nodeModules + ["CLinux", "COpenSSL"]),
+        library("Server", below + nodeModules + ["CPOSIX", "CLinux", "COpenSSL"]),
         library("Simulation", below + nodeModules),
         // Mains.
         .executableTarget(
@@ -100,39 +109,32 @@ let package = Package(
             name: "grepvine-sim", dependencies: ["GrepvineSimulation", "GrepvineEngine"],
             path: "Sources/grepvine-sim", swiftSettings: common),
         // C.
-        .target(name: "CLinux", path: "Sources/CLinux"),
+        .target(name: "CPOSIX", path: "Sources/CPOSIX"),
+        .target(name: "CLinux", dependencies: ["CPOSIX"], path: "Sources/CLinux"),
         .systemLibrary(
             name: "CZlib", path: "Sources/CZlib", pkgConfig: "zlib",
             providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]),
         .systemLibrary(
             name: "COpenSSL", path: "Sources/COpenSSL", pkgConfig: "openssl",
             providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
-        .systemLibrary(
-            name: "CLuaLibrary", path: "Sources/CLuaLibrary", pkgConfig: "lua5.1",
-            providers: [.apt(["liblua5.1-0-dev"]), .brew(["lua@5.1"])]),
-        .systemLibrary(
-            name: "CLuaJSON", path: "Sources/CLuaJSON", pkgConfig: "lua5.1-cjson",
-            providers: [.apt(["lua-cjson-dev"])]),
+        // Without pkg-config, because SwiftPM warns about a missing .pc file even in a dependent
+        // that does not use the target.
         .target(
-            name: "CLua", dependencies: ["CLuaLibrary", "CLuaJSON"], path: "Sources/CLua"),
-        // msgpack-c is `msgpack.pc` up to version 5 and `msgpack-c.pc` from 6 on: ask for both,
-        // take the one that is there.
+            name: "CLua", path: "Sources/CLua",
+            linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
         .systemLibrary(
-            name: "CMsgpackOld", path: "Sources/CMsgpackOld", pkgConfig: "msgpack",
-            providers: [.apt(["libmsgpack-dev"])]),
-        .systemLibrary(
-            name: "CMsgpackNew", path: "Sources/CMsgpackNew", pkgConfig: "msgpack-c",
+            name: "CMsgpackLibrary", path: "Sources/CMsgpackLibrary", pkgConfig: msgpackPackage,
             providers: [.brew(["msgpack"])]),
-        .target(
-            name: "CMsgpack", dependencies: ["CMsgpackOld", "CMsgpackNew"],
-            path: "Sources/CMsgpack"),
+        .target(name: "CMsgpack", dependencies: ["CMsgpackLibrary"], path: "Sources/CMsgpack"),
         // Tests mirror Sources.
         tests("DistCore", ["GrepvineDistCore"]),
         tests("DataTypes", ["GrepvineDataTypes", "GrepvineDistCore"]),
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
         tests("Search", ["GrepvineSearch", "GrepvineDistCore"]),
-        tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CLinux"]),
-        tests("Transport", ["GrepvineTransport", "GrepvineDistCore", "CMsgpack", "CZlib"]),
+        tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CPOSIX", "CLinux"]),
+        tests(
+            "Transport",
+            ["GrepvineTransport", "GrepvineDistCore", "GrepvineServer", "CMsgpack", "CZlib"]),
         // Shared fixtures. Only a test target may use `@testable import` in every kind of build.
         .testTarget(
             name: "NodeTestSupport", dependencies: below + nodeModules + ["GrepvineScripting"],
@@ -150,7 +152,9 @@ let package = Package(
                 "grepvine-sim", "GrepvineSimulation", "GrepvineDistCore", "GrepvineGossip",
                 "GrepvineEngine", "GrepvineStorage", "GrepvineDataTypes",
             ]),
-        tests("Cluster", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "CLinux"]),
+        tests(
+            "Cluster",
+            ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
         tests("Repository", []),
         tests(
             "CommandLine",
@@ -171,7 +175,7 @@ if Context.environment["GREPVINE_FUZZER"] != nil {
             name: "NodeTestSupport", dependencies: modules, path: "Tests/NodeTestSupport",
             swiftSettings: common),
         .target(
-            name: "Fuzz", dependencies: modules + ["NodeTestSupport", "CLinux"],
+            name: "Fuzz", dependencies: modules + ["NodeTestSupport", "CPOSIX"],
             path: "Tests/Fuzz", swiftSettings: common),
         .executableTarget(name: "grepvine-fuzz", dependencies: ["Fuzz"], path: "Tests/FuzzDriver"),
     ]

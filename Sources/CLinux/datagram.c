@@ -1,7 +1,8 @@
-#include "address.h"
+#include "CLinux.h"
 #include <errno.h>
 #include <netinet/in.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 #define BATCH 32

@@ -1,8 +1,5 @@
 #include "CLinux.h"
-
-#ifdef __linux__
 #include <malloc.h>
-#endif
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>

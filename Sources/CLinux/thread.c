@@ -1,13 +1,10 @@
 #define _GNU_SOURCE
 #include "CLinux.h"
 #include <errno.h>
-#include <pthread.h>
 #include <stdint.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
-
-void grepvine_name_thread(const char *name) { pthread_setname_np(pthread_self(), name); }
 
 void grepvine_lower_thread_priority(int steps) {
     // On Linux the nice value is per thread. The kernel clamps values that are out of range.

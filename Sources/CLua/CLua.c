@@ -3,9 +3,9 @@
 #include "interpreter.h"
 #include "isolation.h"
 #include "numbers.h"
-#include <lauxlib.h>
-#include <lua-cjson.h>
-#include <lualib.h>
+#include <lua5.1/lauxlib.h>
+#include <lua5.1/lua-cjson.h>
+#include <lua5.1/lualib.h>
 #include <stdlib.h>
 #include <time.h>
 

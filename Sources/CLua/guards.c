@@ -2,8 +2,8 @@
 // and Valkey apply to their copies (docs/decisions/0077).
 #include "guards.h"
 #include "interpreter.h"
-#include <lauxlib.h>
-#include <lualib.h>
+#include <lua5.1/lauxlib.h>
+#include <lua5.1/lualib.h>
 #include <math.h>
 #include <stdint.h>
 #include <string.h>

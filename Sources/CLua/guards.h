@@ -1,5 +1,5 @@
 #pragma once
-#include <lua.h>
+#include <lua5.1/lua.h>
 
 // Replaces the standard functions that are unsafe for untrusted scripts in Lua 5.1.5.
 void grepvine_lua_install_guards(lua_State *state);

@@ -6,8 +6,8 @@
 #include "isolation.h"
 #include "guards.h"
 #include "interpreter.h"
-#include <lauxlib.h>
-#include <lualib.h>
+#include <lua5.1/lauxlib.h>
+#include <lua5.1/lualib.h>
 
 // Replaces argument 1 by its table if it is a proxy. Returns 1 if it was.
 static int unwrap(lua_State *state) {

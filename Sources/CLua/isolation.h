@@ -1,5 +1,5 @@
 #pragma once
-#include <lua.h>
+#include <lua5.1/lua.h>
 
 // Puts the globals, the libraries and the metatable of strings behind proxies, and leaves the real
 // table of globals on the stack. Nothing may be added to the libraries afterwards.

@@ -1,6 +1,6 @@
 // The `bit` (Lua BitOp) and `struct` libraries that Redis provides to scripts.
 #include "numbers.h"
-#include <lauxlib.h>
+#include <lua5.1/lauxlib.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -36,16 +36,16 @@ struct SurfaceTests {
 
     /// Compiler flags for the headers and module maps of the package's C modules.
     private static var moduleMapFlags: [String] {
-        let sources = ["CZlib", "COpenSSL", "CMsgpackNew", "CMsgpackOld", "CLuaLibrary"].map {
+        let sources = ["CZlib", "COpenSSL", "CMsgpackLibrary"].map {
             root.appendingPathComponent("Sources/\($0)")
         }
-        let built = ["CMsgpack", "CLinux", "CLua"].map {
+        let built = ["CMsgpack", "CPOSIX", "CLinux", "CLua"].map {
             products.appendingPathComponent("\($0).build")
         }
-        let headers = ["CMsgpack", "CLinux", "CLua"].flatMap {
+        let headers = ["CMsgpack", "CPOSIX", "CLinux", "CLua"].flatMap {
             ["-Xcc", "-I", "-Xcc", root.appendingPathComponent("Sources/\($0)/include").path]
         }
-        return headers + ["-Xcc", "-I/usr/include/lua5.1"]
+        return headers
             + (sources + built).flatMap {
                 ["-Xcc", "-fmodule-map-file=\($0.appendingPathComponent("module.modulemap").path)"]
             }

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineClient
+import GrepvineServer
 import GrepvineTransport
 import Testing
 

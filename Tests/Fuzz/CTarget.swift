@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 import GrepvineTransport
 
 @testable import NodeTestSupport

@@ -5,7 +5,7 @@ import Testing
 enum ImportGraph {
     private static let pure: Set = ["GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch"]
     private static let ioModules: Set = ["GrepvineStorage", "GrepvineTransport"]
-    private static let system: Set = ["Glibc", "Darwin", "Synchronization", "CLinux"]
+    private static let system: Set = ["Glibc", "Darwin", "Synchronization", "CLinux", "CPOSIX"]
     private static let core: Set = ["GrepvineDistCore"]
     private static let lowerLayers = core.union(pure).union(ioModules)
     /// The modules that make up `Node`. Each may import those listed before it.
@@ -17,7 +17,7 @@ enum ImportGraph {
         "Gossip": core,
         "Search": core,
         "Storage": core.union(system),
-        "Transport": core.union(system).union(["CMsgpack", "CZlib", "COpenSSL"]),
+        "Transport": core.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.
         "Client": core.union([
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
@@ -79,7 +79,8 @@ struct ImportTests {
             ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
             ("Frontends", "GrepvineServer"),
             ("Client", "GrepvineDataTypes"), ("Transport", "GrepvineDataTypes"),
-            ("Engine", "CLua"), ("Server", "GrepvineScripting"),
+            ("Transport", "Glibc"), ("Transport", "CLinux"), ("Engine", "CLua"),
+            ("Server", "GrepvineScripting"),
             ("Simulation", "Glibc"), ("Helpers", "GrepvineDistCore"),
         ])
     func findsPlanted(_ folder: String, _ module: String) {

@@ -10,7 +10,7 @@ enum PurityCheck {
 
     private static let modules: Set = [
         "Foundation", "FoundationEssentials", "Glibc", "Musl", "Darwin", "Dispatch",
-        "Synchronization", "CLinux", "COpenSSL", "CMsgpack", "CZlib",
+        "Synchronization", "CLinux", "CPOSIX", "COpenSSL", "CMsgpack", "CZlib",
     ]
     private static let words: [String: String] = [
         "async": "concurrency", "await": "concurrency", "Task": "concurrency",

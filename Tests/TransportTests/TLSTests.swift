@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineServer
 import Testing
 
 @testable import GrepvineTransport

@@ -1,10 +1,13 @@
-// Wrappers for Linux features that Swift's Glibc module lacks or imports badly: epoll, eventfd,
-// socket flags, batched datagrams, prefetch and CRC32C. Unless documented otherwise, a function
-// that fails returns -errno.
+// The Linux interfaces that only a node and the command line use: batched datagrams, scheduling,
+// memory mappings and processes. Unless documented otherwise, a function that fails returns -errno.
 #pragma once
+#ifndef __linux__
+#error "A Grepvine node needs Linux. Only the GrepvineClient product builds on other systems."
+#endif
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
+#include "CPOSIX.h"
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,64 +24,6 @@ static inline uint32_t grepvine_match_slots(const uint64_t *slots, uint16_t fing
     bits found = __builtin_convertvector(line.odd >> 16 == (uint32_t)fingerprint, bits);
     return __builtin_bit_cast(uint8_t, found);
 }
-
-/// CRC32C (Castagnoli) of `count` bytes, continuing from `crc` (0 to start).
-uint32_t grepvine_crc32c(uint32_t crc, const void *bytes, size_t count);
-
-/// An IP address and port. `family` is 4 or 6; `high` and `low` hold the address bytes in network
-/// order (only the first four for family 4); `port` is in host order.
-struct grepvine_address {
-    uint64_t high, low;
-    uint32_t scope;
-    uint16_t port;
-    uint8_t family;
-};
-
-/// Bit flags for `interest` and `ready`. A hang-up is always reported, even if not requested.
-static const uint32_t grepvine_readable = 1;
-static const uint32_t grepvine_writable = 2;
-static const uint32_t grepvine_hung_up = 4;
-/// Requests edge-triggered notification (EPOLLET). Valid in `interest` only.
-static const uint32_t grepvine_edges = 8;
-/// The peer has shut down its sending side (EPOLLRDHUP). Reported only with `grepvine_edges`.
-static const uint32_t grepvine_peer_closed = 16;
-
-struct grepvine_event {
-    uint64_t token;
-    uint32_t ready;
-};
-
-// epoll, level-triggered unless `grepvine_edges` is set.
-int grepvine_poll_create(void);
-int grepvine_poll_add(int poll, int fd, uint64_t token, uint32_t interest);
-int grepvine_poll_modify(int poll, int fd, uint64_t token, uint32_t interest);
-int grepvine_poll_remove(int poll, int fd);
-/// Waits for up to `capacity` events (at most 256 per call) and returns their number. A negative
-/// `nanoseconds` means no timeout.
-int grepvine_poll_wait(
-    int poll, struct grepvine_event *events, int capacity, int64_t nanoseconds);
-
-// eventfd, non-blocking.
-int grepvine_wakeup_create(void);
-int grepvine_wakeup_signal(int fd);
-int grepvine_wakeup_clear(int fd);
-
-// TCP, non-blocking and close-on-exec.
-int grepvine_listen(const struct grepvine_address *address, int backlog);
-int grepvine_accept(int fd, struct grepvine_address *peer);
-/// Starts a connection and returns its socket; `*pending` is set if the handshake is still in
-/// progress. `segment` is the TCP maximum segment size in bytes, or 0 for the system's choice.
-int grepvine_connect(const struct grepvine_address *address, int segment, int *pending);
-/// Sets TCP_USER_TIMEOUT: the connection fails when sent data stays unacknowledged for this long.
-/// By default the kernel retransmits for about 15 minutes.
-int grepvine_set_tcp_user_timeout(int fd, int milliseconds);
-/// Returns 0 if a non-blocking connect succeeded, otherwise -errno.
-int grepvine_connect_result(int fd);
-int grepvine_local_address(int fd, struct grepvine_address *address);
-int64_t grepvine_receive(int fd, void *bytes, size_t count);
-int64_t grepvine_send(int fd, const void *bytes, size_t count);
-int grepvine_shutdown_sending(int fd);
-int grepvine_close(int fd);
 
 /// Describes one datagram of a batch. Its payload is in the slab's buffer with the same index.
 struct grepvine_datagram {
@@ -99,19 +44,6 @@ int grepvine_datagram_receive(
 int grepvine_datagram_send(
     int fd, int family, const uint8_t *slab, size_t slot,
     const struct grepvine_datagram *datagrams, int count);
-
-/// Parses a numeric IP address. Returns 0, or -1 if `text` is not one.
-int grepvine_address_parse(const char *text, uint16_t port, struct grepvine_address *address);
-/// Writes the numeric host (without port) into `text`; `size` of at least 64 always suffices.
-int grepvine_address_format(const struct grepvine_address *address, char *text, size_t size);
-/// Resolves `host`, blocking the caller. Returns the number of addresses stored (at most
-/// `capacity`), or a negative getaddrinfo error code.
-int grepvine_resolve(
-    const char *host, uint16_t port, struct grepvine_address *addresses, int capacity);
-const char *grepvine_resolve_error(int code);
-
-/// Names the calling thread for tools such as top; at most 15 bytes.
-void grepvine_name_thread(const char *name);
 
 /// Raises the calling thread's nice value by `steps`. Five steps reduce its scheduling weight to a
 /// third; 39 steps always reach the lowest priority.

@@ -1,7 +1,10 @@
 // A sandboxed Lua 5.1 interpreter with memory and instruction limits. Lua raises errors with
 // longjmp, which must not cross Swift frames, so every function that can raise one is written in C.
 #pragma once
-#include <lua.h>
+#if !__has_include(<lua5.1/lua.h>) || !__has_include(<lua5.1/lua-cjson.h>)
+#error "GrepvineScripting needs Lua 5.1 and lua-cjson: install liblua5.1-0-dev and lua-cjson-dev."
+#endif
+#include <lua5.1/lua.h>
 #include <stddef.h>
 
 /// Callback that executes one `redis.call`. It reads `count` strings from stack index 1 onwards and

@@ -1,9 +1,18 @@
 // Function wrappers for msgpack-c, whose macros and callback-based inline packers Swift cannot use
 // directly.
 #pragma once
+#if !__has_include(<msgpack.h>)
+#error "Grepvine needs msgpack-c: install libmsgpack-dev (Debian) or msgpack (Homebrew)."
+#endif
 #include <msgpack.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#if MSGPACK_VERSION_MAJOR >= 6
+#include "../../CMsgpackLibrary/link-msgpack-c.h"
+#else
+#include "../../CMsgpackLibrary/link-msgpackc.h"
+#endif
 
 /// A msgpack-c packer and its growable output buffer, heap-allocated for a stable address.
 typedef struct grepvine_packer grepvine_packer;

@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage

@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 
 /// The serialised search index of one segment: a list of checksummed parts (see docs/storage.md).
 /// It is immutable and is shared with the segment's snapshots. The parts are opaque here; the

@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 package import GrepvineDistCore
 
 /// Encodes records in `RecordLayout`, including the checksum.

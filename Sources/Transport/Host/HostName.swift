@@ -1,15 +1,11 @@
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
+import CPOSIX
 
 /// This machine's host name, and node names derived from it.
 package enum HostName {
     /// The host name up to the first dot, or `localhost` if the system reports none.
     package static var current: String {
         var buffer = [CChar](repeating: 0, count: 256)
-        guard gethostname(&buffer, buffer.count - 1) == 0 else { return "localhost" }
+        guard grepvine_host_name(&buffer, buffer.count - 1) == 0 else { return "localhost" }
         let bytes = buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
         let name = String(decoding: bytes.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
         return name.isEmpty ? "localhost" : name

@@ -1,10 +1,5 @@
+import CPOSIX
 package import GrepvineDistCore
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Reads the operating system's monotonic and wall clocks.
 package enum SystemClock {
@@ -12,17 +7,11 @@ package enum SystemClock {
         MonotonicAndWallTime(instant: instant(), wall: wall())
     }
 
-    /// Returns the current time of the monotonic clock.
-    package static func instant() -> Instant { Instant(nanoseconds: read(CLOCK_MONOTONIC)) }
+    /// Returns the current time of the monotonic clock, which also runs while the machine sleeps.
+    package static func instant() -> Instant { Instant(nanoseconds: grepvine_monotonic_time()) }
 
     /// Returns the wall-clock time, which can jump when the system time is set.
     package static func wall() -> WallTime {
-        WallTime(milliseconds: read(CLOCK_REALTIME) / 1_000_000)
-    }
-
-    private static func read(_ clock: clockid_t) -> Int64 {
-        var time = timespec()
-        clock_gettime(clock, &time)
-        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
+        WallTime(milliseconds: grepvine_wall_time() / 1_000_000)
     }
 }

@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 
 /// A malformed RPC frame. Nothing received after it on the same connection can be trusted.
 package enum FrameError: Error, Hashable, Sendable {

@@ -1,5 +1,4 @@
-import CLinux
-import Glibc
+import CPOSIX
 import GrepvineDistCore
 
 /// A non-blocking TCP connection with an input and an output buffer. It reads and writes only when
@@ -109,7 +108,7 @@ package final class Connection {
     /// Whether the connect has completed and the connection has not been closed.
     package var isEstablished: Bool { descriptor >= 0 && !isConnecting }
 
-    /// Makes the connection fail when sent data stays unacknowledged for `time` (TCP_USER_TIMEOUT).
+    /// Makes the connection fail when sent data stays unacknowledged for `time`, on Linux only.
     /// Otherwise the kernel retransmits with exponential backoff, and the connection stays unusable
     /// long after the network has recovered.
     package func setAckTimeout(to time: Duration) {
@@ -246,8 +245,8 @@ extension Connection {
         // A handshake record begins with its type, 22, and the version 3.x. One byte would not do,
         // because an RPC frame begins with its length. Bytes that have not arrived match.
         var start: [UInt8] = [0, 3, 1]
-        let count = recv(descriptor, &start, 3, Int32(MSG_PEEK))
-        if count < 0 { return errno == EAGAIN ? .wouldBlock : .failed(recordError(errno)) }
+        let count = Int32(grepvine_peek(descriptor, &start, 3))
+        if count < 0 { return count == -EAGAIN ? .wouldBlock : .failed(recordError(-count)) }
         if let offeredTLS, start[0] == 22, start[1] == 3, (1...4).contains(start[2]) {
             tls = TLSStream(offeredTLS, descriptor: descriptor, host: nil, requiredName: nil)
         }

@@ -1,5 +1,4 @@
-import CLinux
-import Glibc
+import CPOSIX
 package import GrepvineDistCore
 
 /// The file descriptor and remote address of a newly accepted TCP connection.

@@ -1,29 +1,25 @@
-import Glibc
+import CPOSIX
 
 /// A mutex built on pthread_mutex. It is about a nanosecond slower than the standard library's, but
 /// Thread Sanitizer understands it.
 package final class Lock: @unchecked Sendable {
     // Sendable: a pthread mutex is thread-safe, and its address never changes.
-    private let mutex: UnsafeMutablePointer<pthread_mutex_t>
+    private let mutex: OpaquePointer
 
     package init() {
-        mutex = .allocate(capacity: 1)
-        let code = pthread_mutex_init(mutex, nil)
-        precondition(code == 0, "pthread_mutex_init: \(code)")
+        guard let mutex = grepvine_mutex_create() else { fatalError("out of memory") }
+        self.mutex = mutex
     }
 
-    deinit {
-        pthread_mutex_destroy(mutex)
-        mutex.deallocate()
-    }
+    deinit { grepvine_mutex_destroy(mutex) }
 
     package func lock() {
-        let code = pthread_mutex_lock(mutex)
+        let code = grepvine_mutex_lock(mutex)
         precondition(code == 0, "pthread_mutex_lock: \(code)")
     }
 
     package func unlock() {
-        let code = pthread_mutex_unlock(mutex)
+        let code = grepvine_mutex_unlock(mutex)
         precondition(code == 0, "pthread_mutex_unlock: \(code)")
     }
 

@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 import GrepvineDistCore
 
 /// The readiness events that a `Poller` reports for a descriptor.
@@ -10,7 +10,8 @@ package struct PollInterest: OptionSet, Hashable, Sendable {
     package static let read = PollInterest(rawValue: grepvine_readable)
     package static let write = PollInterest(rawValue: grepvine_writable)
     /// Report only changes in readiness, which halves the cost in the kernel. A caller that leaves
-    /// data unread must re-arm the descriptor with `Poller.modify`.
+    /// data unread must re-arm the descriptor with `Poller.modify`. Only Linux supports it, so
+    /// the client must not use it.
     package static let edgeTriggered = PollInterest(rawValue: grepvine_edges)
 }
 
@@ -30,43 +31,45 @@ package struct PollEvent: Sendable {
 
 /// Waits for readiness events on file descriptors, each identified by a caller-chosen token. Events
 /// are level-triggered unless `.edgeTriggered` is set, so register `.write` only while output is
-/// pending.
+/// pending. Only one thread at a time may use a poller.
 package struct Poller: ~Copyable, @unchecked Sendable {
-    // Sendable: the descriptor and the event array are reachable only through this noncopyable
+    // Sendable: the handle and the event array are reachable only through this noncopyable
     // value.
-    private let descriptor: Int32
+    private let handle: OpaquePointer?
     private let events: UnsafeMutableBufferPointer<grepvine_event>
 
     /// Creates a poller that returns at most `capacity` events per wait.
     package init(capacity: Int = 256) throws(SocketError) {
         precondition(capacity > 0, "poller capacity must be positive, got \(capacity)")
-        descriptor = try checked(grepvine_poll_create(), .poll)
+        var handle: OpaquePointer?
+        _ = try checked(grepvine_poll_create(&handle), .poll)
+        self.handle = handle
         events = .allocate(capacity: capacity)
         events.initialize(repeating: grepvine_event(token: 0, ready: 0))
     }
 
     deinit {
         events.deallocate()
-        grepvine_close(descriptor)
+        grepvine_poll_destroy(handle)
     }
 
     package func add(
         _ descriptor: Int32, token: UInt64, interest: PollInterest
     ) throws(SocketError) {
         _ = try checked(
-            grepvine_poll_add(self.descriptor, descriptor, token, interest.rawValue), .poll)
+            grepvine_poll_add(handle, descriptor, token, interest.rawValue), .poll)
     }
 
     package func modify(
         _ descriptor: Int32, token: UInt64, interest: PollInterest
     ) throws(SocketError) {
         _ = try checked(
-            grepvine_poll_modify(self.descriptor, descriptor, token, interest.rawValue), .poll)
+            grepvine_poll_modify(handle, descriptor, token, interest.rawValue), .poll)
     }
 
     /// Unregisters `descriptor`. Call before closing it.
     package func remove(_ descriptor: Int32) throws(SocketError) {
-        _ = try checked(grepvine_poll_remove(self.descriptor, descriptor), .poll)
+        _ = try checked(grepvine_poll_remove(handle, descriptor), .poll)
     }
 
     /// Blocks until an event occurs or `timeout` elapses (nil waits indefinitely), and returns the
@@ -75,7 +78,7 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     package func wait(timeout: Duration?, isExact: Bool = false) throws(SocketError) -> Int {
         let nanoseconds = timeout.map { Self.nanoseconds($0, isExact: isExact) } ?? -1
         let count = grepvine_poll_wait(
-            descriptor, events.baseAddress, Int32(events.count), nanoseconds)
+            handle, events.baseAddress, Int32(events.count), nanoseconds)
         return Int(try checked(count, .poll))
     }
 

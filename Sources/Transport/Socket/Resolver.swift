@@ -1,4 +1,4 @@
-import CLinux
+import CPOSIX
 package import GrepvineDistCore
 
 /// Resolves host names to socket addresses.

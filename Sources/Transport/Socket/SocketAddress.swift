@@ -1,4 +1,4 @@
-import CLinux
+package import CPOSIX
 package import GrepvineDistCore
 
 /// A numeric IPv4 or IPv6 address and port, stored as a compact value.
@@ -17,7 +17,7 @@ package struct SocketAddress: Hashable, Sendable {
         self.init(cAddress)
     }
 
-    init(_ cAddress: grepvine_address) {
+    package init(_ cAddress: grepvine_address) {
         high = cAddress.high
         low = cAddress.low
         scope = cAddress.scope
@@ -25,7 +25,7 @@ package struct SocketAddress: Hashable, Sendable {
         isIPv6 = cAddress.family == 6
     }
 
-    var cAddress: grepvine_address {
+    package var cAddress: grepvine_address {
         grepvine_address(high: high, low: low, scope: scope, port: port, family: isIPv6 ? 6 : 4)
     }
 

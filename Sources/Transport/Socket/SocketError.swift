@@ -1,5 +1,4 @@
-import CLinux
-import Glibc
+import CPOSIX
 
 /// A failed socket system call or host name lookup.
 package struct SocketError: Error, Hashable, Sendable {
@@ -37,14 +36,17 @@ extension SocketError: CustomStringConvertible {
         switch (operation, code) {
         case (.resolve, _): String(cString: grepvine_resolve_error(code)).lowercased()
         case (_, EADDRINUSE): "address already in use; another process is listening on it"
-        default: String(cString: strerror(code)).lowercased()
+        default: errorText(code)
         }
     }
 }
 
+/// Returns the system's description of an errno value, in lower case.
+func errorText(_ code: Int32) -> String { String(cString: grepvine_error_text(code)).lowercased() }
+
 /// Returns a non-negative result of a C call unchanged, and throws a `SocketError` for a negative
 /// one (`-errno`).
-func checked(
+package func checked(
     _ result: Int32, _ operation: SocketError.Operation, _ address: @autoclosure () -> String = ""
 ) throws(SocketError) -> Int32 {
     guard result >= 0 else {

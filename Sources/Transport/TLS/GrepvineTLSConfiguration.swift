@@ -1,4 +1,4 @@
-import Glibc
+import CPOSIX
 
 /// The PEM files with which a node or a client uses TLS.
 public struct GrepvineTLSConfiguration: Hashable, Sendable {
@@ -28,7 +28,7 @@ public struct GrepvineTLSConfiguration: Hashable, Sendable {
     /// administrator's `admin.pem` and `admin-key.pem` if `admin.pem` exists.
     public static func client(directory: String) -> Self {
         var files = Self(caFile: directory + "/ca.pem")
-        if access(directory + "/admin.pem", F_OK) == 0 {
+        if grepvine_file_exists(directory + "/admin.pem") != 0 {
             files.certificateFile = directory + "/admin.pem"
             files.keyFile = directory + "/admin-key.pem"
         }

@@ -1,5 +1,5 @@
 import COpenSSL
-import Glibc
+import CPOSIX
 
 /// Loaded certificates and protocol settings, for both accepted and outbound connections.
 package final class TLSContext: @unchecked Sendable {
@@ -39,9 +39,8 @@ package final class TLSContext: @unchecked Sendable {
     private static func load(
         _ file: String, as kind: String, _ body: (String) -> Int32
     ) throws(TLSError) {
-        guard access(file, R_OK) == 0 else {
-            throw TLSError(file: file, reason: String(cString: strerror(errno)).lowercased())
-        }
+        let code = grepvine_check_readable(file)
+        guard code == 0 else { throw TLSError(file: file, reason: errorText(-code)) }
         ERR_clear_error()
         guard body(file) == 1 else {
             throw TLSError(

@@ -1,6 +1,5 @@
-import CLinux
 import COpenSSL
-import Glibc
+import CPOSIX
 
 /// The socket under a `TLSStream`, as an OpenSSL BIO (design decision 0074).
 ///

@@ -1,6 +1,5 @@
-import CLinux
 import COpenSSL
-import Glibc
+import CPOSIX
 
 /// The TLS state of one `Connection`.
 final class TLSStream {
@@ -70,7 +69,7 @@ final class TLSStream {
         guard let end else { return total > 0 ? .read(total) : .wouldBlock }
         guard total > 0 else { return end }
         // The caller gets the data first. This makes the poller report the socket again.
-        shutdown(socket.pointee.descriptor, Int32(SHUT_RD))
+        grepvine_shutdown_receiving(socket.pointee.descriptor)
         return .read(total)
     }
 

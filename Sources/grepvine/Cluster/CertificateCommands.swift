@@ -1,3 +1,4 @@
+import GrepvineServer
 import GrepvineTransport
 
 /// The commands that issue TLS certificates. They work on files and contact no node.

@@ -1,6 +1,7 @@
 import CLinux
-import Glibc
+import CPOSIX
 package import GrepvineDistCore
+package import GrepvineTransport
 
 /// A non-blocking UDP socket that sends and receives up to 32 datagrams per system call, using
 /// preallocated buffers.

@@ -1,12 +1,18 @@
-#include "CLinux.h"
-#include <errno.h>
+// The poller and the wakeup on Linux: epoll and eventfd. Other systems use poll.c instead.
+#include "platform.h"
+
+#if GREPVINE_LINUX
+#include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
 #include <sys/syscall.h>
 #include <time.h>
-#include <unistd.h>
 
 #define BATCH 256
+
+struct grepvine_poller {
+    int fd;
+};
 
 static uint32_t to_epoll_events(uint32_t interest) {
     return (interest & grepvine_readable ? (uint32_t)EPOLLIN : 0)
@@ -25,20 +31,31 @@ static int control(int poll, int operation, int fd, uint64_t token, uint32_t int
     return epoll_ctl(poll, operation, fd, &event) < 0 ? -errno : 0;
 }
 
-int grepvine_poll_create(void) {
+int grepvine_poll_create(grepvine_poller **poller) {
     int fd = epoll_create1(EPOLL_CLOEXEC);
-    return fd < 0 ? -errno : fd;
+    if (fd < 0) return -errno;
+    *poller = malloc(sizeof **poller);
+    if (!*poller) return close_with_errno(fd);
+    (*poller)->fd = fd;
+    return 0;
 }
 
-int grepvine_poll_add(int poll, int fd, uint64_t token, uint32_t interest) {
-    return control(poll, EPOLL_CTL_ADD, fd, token, interest);
+void grepvine_poll_destroy(grepvine_poller *poller) {
+    close(poller->fd);
+    free(poller);
 }
 
-int grepvine_poll_modify(int poll, int fd, uint64_t token, uint32_t interest) {
-    return control(poll, EPOLL_CTL_MOD, fd, token, interest);
+int grepvine_poll_add(grepvine_poller *poller, int fd, uint64_t token, uint32_t interest) {
+    return control(poller->fd, EPOLL_CTL_ADD, fd, token, interest);
 }
 
-int grepvine_poll_remove(int poll, int fd) { return control(poll, EPOLL_CTL_DEL, fd, 0, 0); }
+int grepvine_poll_modify(grepvine_poller *poller, int fd, uint64_t token, uint32_t interest) {
+    return control(poller->fd, EPOLL_CTL_MOD, fd, token, interest);
+}
+
+int grepvine_poll_remove(grepvine_poller *poller, int fd) {
+    return control(poller->fd, EPOLL_CTL_DEL, fd, 0, 0);
+}
 
 // Uses epoll_pwait2 for nanosecond timeouts. Before Linux 5.11, rounds up to milliseconds.
 static int wait_for_events(int poll, struct epoll_event *batch, int capacity, int64_t nanoseconds) {
@@ -52,9 +69,10 @@ static int wait_for_events(int poll, struct epoll_event *batch, int capacity, in
 }
 
 int grepvine_poll_wait(
-    int poll, struct grepvine_event *events, int capacity, int64_t nanoseconds) {
+    grepvine_poller *poller, struct grepvine_event *events, int capacity, int64_t nanoseconds) {
     struct epoll_event batch[BATCH];
-    int count = wait_for_events(poll, batch, capacity < BATCH ? capacity : BATCH, nanoseconds);
+    if (capacity > BATCH) capacity = BATCH;
+    int count = wait_for_events(poller->fd, batch, capacity, nanoseconds);
     if (count < 0) return errno == EINTR ? 0 : -errno;
     for (int index = 0; index < count; index++) {
         events[index].token = batch[index].data.u64;
@@ -63,23 +81,12 @@ int grepvine_poll_wait(
     return count;
 }
 
-int grepvine_wakeup_create(void) {
+int grepvine_wakeup_create(struct grepvine_wakeup *wakeup) {
     int fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    return fd < 0 ? -errno : fd;
+    if (fd < 0) return -errno;
+    *wakeup = (struct grepvine_wakeup){.reader = fd, .writer = fd};
+    return 0;
 }
 
-int grepvine_wakeup_signal(int fd) {
-    uint64_t one = 1;
-    ssize_t written;
-    do written = write(fd, &one, sizeof one);
-    while (written < 0 && errno == EINTR);
-    return written < 0 && errno != EAGAIN ? -errno : 0;
-}
-
-int grepvine_wakeup_clear(int fd) {
-    uint64_t count;
-    ssize_t received;
-    do received = read(fd, &count, sizeof count);
-    while (received < 0 && errno == EINTR);
-    return received < 0 && errno != EAGAIN ? -errno : 0;
-}
+void grepvine_wakeup_destroy(struct grepvine_wakeup wakeup) { close(wakeup.reader); }
+#endif

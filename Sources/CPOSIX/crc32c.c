@@ -1,5 +1,12 @@
-#include "CLinux.h"
+#include "platform.h"
 #include <string.h>
+
+#if defined(__x86_64__) && !defined(GREPVINE_POSIX_ONLY)
+#define HAS_CRC_INSTRUCTION 1
+#include <cpuid.h>
+#else
+#define HAS_CRC_INSTRUCTION 0
+#endif
 
 // Reflected Castagnoli polynomial.
 #define POLYNOMIAL 0x82f63b78u
@@ -19,7 +26,7 @@ static uint32_t crc_software(uint32_t crc, const unsigned char *bytes, size_t co
     return crc;
 }
 
-#if defined(__x86_64__)
+#if HAS_CRC_INSTRUCTION
 // The CRC32 instruction has a latency of three cycles and a throughput of one per cycle, so long
 // inputs are processed as three interleaved lanes of this many bytes.
 #define LANE 256
@@ -59,8 +66,8 @@ __attribute__((target("sse4.2"))) static uint32_t crc_hardware(
 
 static int has_sse42;
 __attribute__((constructor)) static void detect_sse42(void) {
-    __builtin_cpu_init();
-    has_sse42 = __builtin_cpu_supports("sse4.2");
+    unsigned eax, ebx, ecx, edx;
+    has_sse42 = __get_cpuid(1, &eax, &ebx, &ecx, &edx) && (ecx & bit_SSE4_2);
     if (!has_sse42) return;
     static const unsigned char zeroes[LANE];
     for (int position = 0; position < 4; position++) {
@@ -73,7 +80,7 @@ __attribute__((constructor)) static void detect_sse42(void) {
 
 uint32_t grepvine_crc32c(uint32_t crc, const void *bytes, size_t count) {
     crc = ~crc;
-#if defined(__x86_64__)
+#if HAS_CRC_INSTRUCTION
     if (has_sse42) return ~crc_hardware(crc, bytes, count);
 #endif
     return ~crc_software(crc, bytes, count);

@@ -1,23 +1,29 @@
-#include "address.h"
+#include "platform.h"
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 
 static const uint8_t mapped_prefix[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
 
-socklen_t grepvine_to_sockaddr(
+uint32_t grepvine_to_sockaddr(
     const struct grepvine_address *address, int socket_family, struct sockaddr_storage *storage) {
     memset(storage, 0, sizeof *storage);
     if (address->family == 4 && socket_family == 4) {
         struct sockaddr_in *ipv4 = (struct sockaddr_in *)storage;
+#if GREPVINE_DARWIN
+        ipv4->sin_len = sizeof *ipv4;
+#endif
         ipv4->sin_family = AF_INET;
         ipv4->sin_port = htons(address->port);
         memcpy(&ipv4->sin_addr, &address->high, 4);
         return sizeof *ipv4;
     }
     struct sockaddr_in6 *ipv6 = (struct sockaddr_in6 *)storage;
+#if GREPVINE_DARWIN
+    ipv6->sin6_len = sizeof *ipv6;
+#endif
     ipv6->sin6_family = AF_INET6;
     ipv6->sin6_port = htons(address->port);
     if (address->family == 4) {
@@ -59,18 +65,17 @@ void grepvine_from_sockaddr(
 static int lookup_host(
     const char *host, uint16_t port, int flags, struct grepvine_address *addresses, int capacity,
     int *found) {
-    struct addrinfo hints = {.ai_flags = flags | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
+    struct addrinfo hints = {.ai_flags = flags, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
-    char service[8];
-    snprintf(service, sizeof service, "%u", port);
     *found = 0;
-    int code = getaddrinfo(host, service, &hints, &list);
+    int code = getaddrinfo(host, NULL, &hints, &list);
     if (code != 0) return code;
     for (struct addrinfo *item = list; item && *found < capacity; item = item->ai_next) {
         if (item->ai_family != AF_INET && item->ai_family != AF_INET6) continue;
         struct sockaddr_storage storage = {0};
         memcpy(&storage, item->ai_addr, item->ai_addrlen);
-        grepvine_from_sockaddr(&storage, &addresses[(*found)++]);
+        grepvine_from_sockaddr(&storage, &addresses[*found]);
+        addresses[(*found)++].port = port;
     }
     freeaddrinfo(list);
     return 0;
@@ -98,4 +103,5 @@ int grepvine_resolve(
     return code < 0 ? code : -code;
 }
 
-const char *grepvine_resolve_error(int code) { return gai_strerror(code); }
+// The error codes of getaddrinfo are negative in some C libraries and positive in others.
+const char *grepvine_resolve_error(int code) { return gai_strerror(EAI_NONAME < 0 ? code : -code); }

@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineTransport
 
 /// A directory with a cluster's certificate authority, certificates and gossip key, laid out as
 /// `--tls-dir` expects. The certificate `NAME.pem` has its key in `NAME-key.pem`.

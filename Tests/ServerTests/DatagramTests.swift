@@ -1,12 +1,14 @@
 import GrepvineDistCore
+import GrepvineServer
+import GrepvineTransport
 import Testing
 
-@testable import GrepvineTransport
+private let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
 
 @Suite struct DatagramTests {
     @Test(
         "a batch that needs several system calls arrives complete, with the sender's address",
-        arguments: Loopback.hosts)
+        arguments: hasIPv6 ? ["127.0.0.1", "::1"] : ["127.0.0.1"])
     func batches(_ host: String) throws {
         let sender = try DatagramSocket(Address(host: host, port: 0))
         let receiver = try DatagramSocket(Address(host: host, port: 0))
@@ -31,7 +33,7 @@ import Testing
 
     @Test(
         "a dual-stack socket reaches an IPv4 peer and reports its IPv4 address",
-        .enabled(if: Loopback.hasIPv6))
+        .enabled(if: hasIPv6))
     func dualStack() throws {
         let any = try DatagramSocket(Address(host: "::", port: 0))
         let four = try DatagramSocket(Address(host: "127.0.0.1", port: 0))

@@ -1,5 +1,6 @@
 import COpenSSL
 import Glibc
+import GrepvineTransport
 
 /// A certificate and its private key, both in PEM format.
 package struct CertifiedKey: Hashable, Sendable {

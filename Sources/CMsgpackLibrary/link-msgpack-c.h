@@ -1,0 +1,1 @@
+// Including this header links libmsgpack-c; see module.modulemap.

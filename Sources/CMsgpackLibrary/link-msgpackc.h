@@ -1,0 +1,1 @@
+// Including this header links libmsgpackc; see module.modulemap.
