@@ -55,8 +55,8 @@ let below: [Target.Dependency] = [
 /// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
 let nodeModules: [Target.Dependency] = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
 
-/// The pkg-config name of msgpack-c, which locates Homebrew's copy. On Linux the name depends on the
-/// version, so the compiler's search paths find the library and its header selects the name to link.
+/// The pkg-config name of msgpack-c, which locates Homebrew's copy. On Linux the name depends on
+/// the version, so the default search paths are used and the header selects the library to link.
 #if os(macOS)
     let msgpackPackage: String? = "msgpack-c"
 #else

@@ -40,8 +40,8 @@ struct grepvine_event {
     uint32_t ready;
 };
 
-/// A set of descriptors to wait for, level-triggered unless `grepvine_edges` is set. Only one thread
-/// at a time may use it.
+/// A set of descriptors to wait for, level-triggered unless `grepvine_edges` is set. Only one
+/// thread at a time may use it.
 typedef struct grepvine_poller grepvine_poller;
 
 int grepvine_poll_create(grepvine_poller **poller);
@@ -54,8 +54,8 @@ int grepvine_poll_remove(grepvine_poller *poller, int fd);
 int grepvine_poll_wait(
     grepvine_poller *poller, struct grepvine_event *events, int capacity, int64_t nanoseconds);
 
-/// Non-blocking descriptors with which one thread wakes another: the two ends of a pipe, or the same
-/// descriptor twice on Linux. `reader` is readable from a signal until it is cleared.
+/// Non-blocking descriptors with which one thread wakes another: the two ends of a pipe, or the
+/// same descriptor twice on Linux. `reader` is readable from a signal until it is cleared.
 struct grepvine_wakeup {
     int reader, writer;
 };
