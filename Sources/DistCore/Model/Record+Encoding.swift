@@ -9,20 +9,38 @@ extension Record {
                 + " \(value.count)-byte value")
         let size = RecordLayout.size(
             keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
-        var record = ByteWriter(capacity: size)
-        record.write(UInt32(0))
-        record.write(UInt32(value.count))
-        record.write(version.clock.rawValue)
-        record.write(version.origin)
-        record.write(UInt16(key.bytes.count))
-        record.write(RecordLayout.flags(Partition(of: key), kind, expires: expiry != nil))
-        record.write(contentType.rawValue)
-        record.write(raw: key.bytes)
-        if let expiry { record.write(Self.encodedExpiry(expiry)) }
-        record.write(raw: value)
-        record.write(UInt8(ascii: "\n"))
-        record.write(zeroes: size - record.bytes.count)
-        return record.bytes
+        // Safe: the last word is zeroed for the padding, and `write` sets all bytes before that.
+        return unsafe [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
+            let bytes = unsafe UnsafeMutableRawBufferPointer(buffer)
+            unsafe bytes.storeBytes(of: 0, toByteOffset: size - 8, as: UInt64.self)
+            unsafe write(to: bytes)
+            count = size
+        }
+    }
+
+    /// Writes the record without its padding to `bytes`, which must be large enough.
+    private func write(to bytes: UnsafeMutableRawBufferPointer) {
+        func store<Number: FixedWidthInteger & BitwiseCopyable>(_ number: Number, at offset: Int) {
+            unsafe bytes.storeBytes(of: number.littleEndian, toByteOffset: offset, as: Number.self)
+        }
+        func copy(_ blob: [UInt8], to offset: Int) {
+            let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: bytes[offset...])
+            unsafe blob.withUnsafeBytes { unsafe rest.copyMemory(from: $0) }
+        }
+        let flags = RecordLayout.flags(Partition(of: key), kind, expires: expiry != nil)
+        let keyEnd = RecordLayout.headerSize + key.bytes.count
+        let valueStart = keyEnd + (expiry == nil ? 0 : 8)
+        store(UInt32(0), at: RecordLayout.checksum)
+        store(UInt32(value.count), at: RecordLayout.valueLength)
+        store(version.clock.rawValue, at: RecordLayout.clock)
+        store(version.origin, at: RecordLayout.origin)
+        store(UInt16(key.bytes.count), at: RecordLayout.keyLength)
+        store(flags, at: RecordLayout.flags)
+        store(contentType.rawValue, at: RecordLayout.contentType)
+        copy(key.bytes, to: RecordLayout.headerSize)
+        if let expiry { store(Self.encodedExpiry(expiry), at: keyEnd) }
+        copy(value, to: valueStart)
+        store(UInt8(ascii: "\n"), at: valueStart + value.count)
     }
 
     /// Encodes an expiry time, clamped to at least 1 ms after the Unix epoch because the format
@@ -58,7 +76,9 @@ extension Record {
 extension Record {
     /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
     /// checksum is not verified, because the enclosing frame has its own.
-    package init?(decoding bytes: RawSpan) {
+    ///
+    /// - Parameter expected: A key whose storage the record shares if it has that key.
+    package init?(decoding bytes: RawSpan, expecting expected: Key? = nil) {
         guard bytes.byteCount > RecordLayout.headerSize else { return nil }
         let valueLength = Int(UInt32(littleEndian: bytes.loadUInt32(RecordLayout.valueLength)))
         let keyLength = bytes.loadUInt16(RecordLayout.keyLength)
@@ -80,7 +100,7 @@ extension Record {
             Slot(of: key).partition == RecordLayout.partition(flags)
         else { return nil }
         self.init(
-            key: Key(key.array),
+            key: key.key(reusing: expected),
             version: Version(
                 clock: HybridTimestamp(
                     rawValue: UInt64(littleEndian: bytes.loadUInt64(RecordLayout.clock))),
@@ -103,6 +123,14 @@ extension RawSpan {
         guard self[end] == UInt8(ascii: "\n") else { return false }
         for offset in end + 1..<byteCount where self[offset] != 0 { return false }
         return true
+    }
+
+    /// Returns the bytes as a key: `known` if it is equal, and otherwise a copy.
+    fileprivate func key(reusing known: Key?) -> Key {
+        guard let known, known.bytes.count == byteCount,
+            unsafe commonPrefixLength(with: known.bytes.span.bytes) == byteCount
+        else { return Key(array) }
+        return known
     }
 
     /// A copy of the bytes.

@@ -1,4 +1,5 @@
 /// A client request, which any node can serve. A nil consistency level selects the node's default.
+/// Rare cases are `indirect`, which keeps the enum small and cheap to copy.
 package enum Request: Hashable, Sendable {
     /// Reads a key. With `atLeast`, the read never returns an older version than that (rule R4).
     case get(Key, Consistency?, atLeast: Version? = nil)
@@ -22,7 +23,7 @@ package enum Request: Hashable, Sendable {
     /// Deletes every key in the cluster.
     case flush
     /// Starts a grep and opens a stream of hits. The response is the first batch.
-    case grep(GrepQuery)
+    indirect case grep(GrepQuery)
     /// Fetches the next batch of a stream that this connection opened.
     case grepNext(stream: UInt64)
     /// Cancels a grep on all nodes.
@@ -33,25 +34,25 @@ package enum Request: Hashable, Sendable {
     /// Lists the node's settings and the source of each value.
     case settings
     /// Lists or changes the cluster's gossip encryption keys.
-    case keyring(KeyringRequest)
+    indirect case keyring(KeyringRequest)
     /// Reports the node's anti-entropy status and optionally starts a repair.
-    case repair(RepairRequest)
+    indirect case repair(RepairRequest)
     /// Shows or changes fault injection for the node's traffic with its peers.
-    case chaos(ChaosRequest)
+    indirect case chaos(ChaosRequest)
     /// Reports the node's health.
     case health
     /// Changes the cluster's members or settings. The response is the topology that starts the
     /// change.
-    case topologyChange(TopologyChange)
+    indirect case topologyChange(TopologyChange)
     /// Reports the members and the rebalance in progress. With a change, reports the topology that
     /// would start it, and changes nothing.
-    case topologyReport(after: TopologyChange?)
+    indirect case topologyReport(after: TopologyChange?)
     /// Checks whether the cluster keeps its quorums if the named members are stopped.
     case stopCheck([String])
     /// Lists or changes jobs. A front end passes it to `Node.submit` with its caller.
     indirect case job(JobRequest)
     /// Lists or changes users and tokens. A front end passes it to `Node.submit` with its caller.
-    case access(AccessRequest)
+    indirect case access(AccessRequest)
     /// Validates and stores documents. After a failure some may be stored, and the batch can be
     /// repeated.
     indirect case ingest(IngestBatch)

@@ -23,11 +23,14 @@ package struct ClientRequestBatcher: ~Copyable {
     /// Adds a request: a record in its storage format for `writeBatch`, otherwise a key. Returns
     /// true if the batch is now full.
     package mutating func add(_ id: UInt64, _ bytes: [UInt8]) -> Bool {
-        withUnsafeBytes(of: id.littleEndian) { body.append($0) }
+        let start = kind == .writeBatch ? 8 : 10
+        let item = UnsafeMutableRawPointer(body.writer(reserving: start + bytes.count))
+        item.storeBytes(of: id.littleEndian, as: UInt64.self)
         if kind != .writeBatch {
-            withUnsafeBytes(of: UInt16(bytes.count).littleEndian) { body.append($0) }
+            item.storeBytes(of: UInt16(bytes.count).littleEndian, toByteOffset: 8, as: UInt16.self)
         }
-        body.append(bytes)
+        (item + start).copyMemory(from: bytes, byteCount: bytes.count)
+        body.commit(start + bytes.count)
         count += 1
         return count == Self.maxItems
     }
@@ -75,7 +78,11 @@ package struct BatchFrameReader {
     }
 
     /// Returns a copy of the next record of a `writeBatch` or `readBatchReply` frame.
-    package mutating func nextRecord() -> (id: UInt64, record: Record)? {
+    ///
+    /// - Parameter key: Returns the key that a request ID is expected to have, which saves a copy.
+    package mutating func nextRecord(
+        key: (UInt64) -> Key? = { _ in nil }
+    ) -> (id: UInt64, record: Record)? {
         guard rest.count > 8 + RecordLayout.headerSize else { return nil }
         let bytes = UnsafeRawBufferPointer(rebasing: rest[8...])
         func field<Number: FixedWidthInteger & BitwiseCopyable>(_ offset: Int) -> Number {
@@ -86,10 +93,10 @@ package struct BatchFrameReader {
             valueLength: Int(field(RecordLayout.valueLength) as UInt32),
             expires: field(RecordLayout.flags) & RecordLayout.expires != 0)
         let stored = UnsafeRawBufferPointer(rebasing: bytes.prefix(size))
-        guard let record = Record(decoding: stored.bytes), let item = take(8 + size) else {
-            return nil
-        }
-        return (item.word(at: 0), record)
+        let id = rest.word(at: 0)
+        guard let record = Record(decoding: stored.bytes, expecting: key(id)), take(8 + size) != nil
+        else { return nil }
+        return (id, record)
     }
 
     private mutating func take(_ count: Int) -> UnsafeRawBufferPointer? {

@@ -4,9 +4,10 @@ package import GrepvineDistCore
 package enum FanOutReplies {
     /// Calls `write` or `read` with the request ID of each reply in a frame, and returns false at a
     /// malformed part. A read reply is built on demand, given whether the value was requested; it
-    /// is nil if the node does not own the key.
+    /// is nil if the node does not own the key. `key` returns the key of a read, if it is known.
     package static func decode(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer,
+        key: (UInt64) -> Key? = { _ in nil },
         write: (UInt64, WriteCoordinator.Reply) -> Void,
         read: (UInt64, (Bool) -> ReplicaReadReply?) -> Void
     ) -> Bool {
@@ -31,10 +32,11 @@ package enum FanOutReplies {
                 }
             }
         case .readBatchReply:
-            while let (id, record) = reader.nextRecord() {
+            while let (id, record) = reader.nextRecord(key: key) {
                 guard record.kind == .value else { return false }
-                let reply = ReplicaReadReply(version: record.version, state: .value, record: record)
-                read(id) { _ in reply }
+                read(id) { _ in
+                    ReplicaReadReply(version: record.version, state: .value, record: record)
+                }
             }
         default: return false
         }
