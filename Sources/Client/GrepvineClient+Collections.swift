@@ -8,7 +8,15 @@ extension Client {
 
     /// If `entry` is the root record (list of chunks) of a large collection, fetches and returns
     /// the complete collection. Returns any other entry unchanged.
+    @inline(__always)
     func reassembled(
+        _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
+    ) async throws -> Entry? {
+        guard entry?.contentType.isChunked == true else { return entry }
+        return try await readCollection(entry, of: key, level, timeout)
+    }
+
+    private func readCollection(
         _ entry: Entry?, of key: Key, _ level: Consistency?, _ timeout: Duration?
     ) async throws -> Entry? {
         var entry = entry

@@ -257,6 +257,7 @@ extension Client {
         return try await write(.expire(key, expiration, level), key, timeout)
     }
 
+    @inline(__always)
     private func write(
         _ request: Request, _ key: Key, _ timeout: Duration?
     ) async throws -> WriteReceipt {

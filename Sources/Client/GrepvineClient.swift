@@ -109,6 +109,10 @@ extension Client {
         }
     }
 
+    // The functions on a call's path are inlined, because each `async` frame costs an allocation
+    // and an executor check, and is out of the CPU cache when its call resumes.
+
+    @inline(__always)
     func send<Output>(
         _ typedRequest: TypedRequest<Output>, of target: PendingCall.Target, timeout: Duration?
     ) async throws -> Output {
@@ -117,6 +121,7 @@ extension Client {
     }
 
     /// Sends a request and waits for its reply.
+    @inline(__always)
     func reply(
         to request: Request, from target: PendingCall.Target, timeout: Duration?
     ) async throws -> PendingCall.Reply {
@@ -126,10 +131,18 @@ extension Client {
     }
 
     /// Like `submit`, but waits within the timeout for another task to start the client.
+    @inline(__always)
     func submitOnceStarted(
         _ request: Request, to target: PendingCall.Target, _ timeout: Duration
     ) async throws -> PendingCall {
         if let call = try? submit(request, to: target, timeout: timeout) { return call }
+        return try await submitAfterStart(request, to: target, timeout)
+    }
+
+    @inline(never)
+    private func submitAfterStart(
+        _ request: Request, to target: PendingCall.Target, _ timeout: Duration
+    ) async throws -> PendingCall {
         let deadline = SystemClock.instant() + timeout
         while !lifecycle.isStarted, SystemClock.instant() < deadline { try await backOff(2) }
         return try submit(
@@ -143,6 +156,7 @@ extension Client {
     }
 
     /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.
+    @inline(never)
     func submit(
         _ request: Request, to target: PendingCall.Target, timeout: Duration,
         isInternal: Bool = false
@@ -159,12 +173,15 @@ extension Client {
                 + " calls); nothing was sent")
     }
 
+    /// Waits for the reply to a call, which can be done once.
+    @inline(__always)
     func awaitReply(to call: PendingCall) async -> PendingCall.Reply {
         await withTaskCancellationHandler {
-            await call.reply()
+            await call.waitUntilComplete()
         } onCancel: {
             cancel(call)
         }
+        return call.takeReply()
     }
 
     /// Fails the call with `cancelled` unless it has already completed.

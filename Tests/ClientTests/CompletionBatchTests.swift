@@ -79,7 +79,8 @@ struct CompletionBatchTests {
             let call = Self.call()
             call.finish(with: .init(result: .success(.members([])), connection: number))
             for _ in 0..<2 { Task.detached { call.complete() } }
-            #expect(await call.reply().connection == number)
+            await call.waitUntilComplete()
+            #expect(call.takeReply().connection == number)
         }
     }
 

@@ -21,6 +21,7 @@ final class ClientEventLoop: @unchecked Sendable {
     static let maxSends = 4
 
     let configuration: ClientConfiguration
+    let routesDirectly: Bool
     let wakeup: Wakeup
     let submissions: Mailbox<PendingCall>
     let cancellations: Mailbox<PendingCall>
@@ -49,9 +50,6 @@ final class ClientEventLoop: @unchecked Sendable {
     @safe @exclusivity(unchecked) private var completionBatches = CompletionBatches()
     /// The calls to route or reroute before the next poll.
     var backlog: [PendingCall] = []
-    /// Scratch buffer for draining `submissions`. Its storage is swapped with the mailbox's to
-    /// avoid allocation.
-    private var submissionBuffer: [PendingCall] = []
 
     @safe @exclusivity(unchecked) var topology: Topology?
     /// The link to each member, in the order of the topology's members.
@@ -59,7 +57,7 @@ final class ClientEventLoop: @unchecked Sendable {
         didSet { ownerGroups = PartitionOwnerLinksCache() }
     }
     /// The topology request in flight, if any.
-    var refreshCall: PendingCall?
+    @safe @exclusivity(unchecked) var refreshCall: PendingCall?
     /// The earliest time at which the topology may be fetched again.
     var refreshNotBefore = Instant.start
     /// Assigns versions to client-coordinated writes. The origin is random, so that it is never
@@ -67,9 +65,9 @@ final class ClientEventLoop: @unchecked Sendable {
     @safe @exclusivity(unchecked) var clock = VersionClock(origin: .random(in: .min ... .max))
     /// The latest wall time reported by a node, and when it arrived. TTLs are measured in cluster
     /// time.
-    private var lastClockReading: (time: WallTime, at: Instant)?
+    @safe @exclusivity(unchecked) private var lastClockReading: (time: WallTime, at: Instant)?
     /// After clock skew is detected, the client lets nodes timestamp its writes until this time.
-    var clientTimestampsResumeAt = Instant.start
+    @safe @exclusivity(unchecked) var clientTimestampsResumeAt = Instant.start
     @safe @exclusivity(unchecked) var fanOuts = FanOutTable()
     @safe @exclusivity(unchecked) var ownerGroups = PartitionOwnerLinksCache()
     /// Selects the owners that reads contact first. It changes only when the output is flushed, so
@@ -85,6 +83,11 @@ final class ClientEventLoop: @unchecked Sendable {
     init(_ configuration: ClientConfiguration, tls: ClientTLS? = nil) throws(SocketError) {
         self.tls = tls
         self.configuration = configuration
+        if case .direct = configuration.routing {
+            routesDirectly = true
+        } else {
+            routesDirectly = false
+        }
         decoder = FrameDecoder(limit: configuration.maxFrame)
         wakeup = try Wakeup()
         poller = try Poller()
@@ -156,9 +159,8 @@ final class ClientEventLoop: @unchecked Sendable {
         var lookups: [DNSResolution] = []
         resolutions.drain(into: &lookups)
         for resolution in lookups { handleResolution(resolution) }
-        submissions.drain(into: &submissionBuffer)
-        backlog += submissionBuffer
-        submissionBuffer.removeAll(keepingCapacity: true)
+        routeBacklog()
+        submissions.drain(into: &backlog)
         // Route submissions first, so that a call is known before its cancellation is handled.
         routeBacklog()
         var cancelled: [PendingCall] = []

@@ -7,7 +7,9 @@ import Synchronization
 ///
 /// The first of those calls would otherwise wake the event loop, which can preempt the remaining
 /// callers and send that call alone, at the cost of a system call and a wakeup for every owner.
-final class CompletionBatch: Sendable {
+final class CompletionBatch: @unchecked Sendable {
+    // Sendable: `calls` is guarded by the lock, and the other mutable properties are atomic.
+
     /// The number of waiting calls that are sent without waiting for more: one full frame. Larger
     /// batches would leave the nodes idle while the callers run.
     static let maxDeferredCalls = ClientRequestBatcher.maxItems
@@ -18,10 +20,11 @@ final class CompletionBatch: Sendable {
     static let stallTimeout = Duration.milliseconds(50)
 
     fileprivate let createdAt: Instant
-    private let calls: [PendingCall]
+    private let lock = Lock()
+    /// Emptied once all are resumed, so that each call is freed by the thread that allocated it.
+    private var calls: [PendingCall]
     private let submissions: Mailbox<PendingCall>
     private let isDeferring = Atomic(true)
-    private let didResume = Atomic(false)
     private let didRun = Atomic(false)
 
     fileprivate init(
@@ -51,9 +54,8 @@ final class CompletionBatch: Sendable {
     }
 
     private func resumeCallers() {
-        guard !didResume.load(ordering: .acquiring) else { return }
-        for call in calls { call.complete() }
-        didResume.store(true, ordering: .releasing)
+        for call in lock.withLock({ calls }) { call.complete() }
+        lock.withLock { calls = [] }
     }
 
     fileprivate func endDeferral() {

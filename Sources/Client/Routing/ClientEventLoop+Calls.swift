@@ -16,15 +16,15 @@ extension ClientEventLoop {
     }
 
     private func route(_ call: PendingCall) {
-        if case .done = call.stage { return }
+        if call.isFinished { return }
         call.stage = .unrouted
         if call.isCancelled { return finish(call, .taskCancelled) }
         if call.deadline <= now { return expire(call) }
         if call.sendCount >= Self.maxSends { return finish(call, finalFailure(call)) }
-        if case .connection(let token) = call.target { return route(call, onConnection: token) }
         if needsTopology(call) { return awaitTopology(call) }
         resolveLocalQuorum(of: call)
         if tryFanOut(call) { return }
+        if case .connection(let token) = call.target { return route(call, onConnection: token) }
         guard let link = selectLink(for: call) else { return finish(call, finalFailure(call)) }
         enqueue(call, on: link)
     }
@@ -196,14 +196,14 @@ extension ClientEventLoop {
         finish(call, .init(result: .failure(failure)))
     }
 
-    func finish(_ call: PendingCall, _ reply: PendingCall.Reply) {
+    func finish(_ call: PendingCall, _ reply: consuming PendingCall.Reply) {
         detach(call)
-        if case .done = call.stage { return }
-        var reply = reply
+        if call.isFinished { return }
         reply.time = clusterTime
-        call.finish(with: reply)
         completed.append(call)
-        if call === refreshCall { handleRefreshResult(reply.result) }
+        guard call === refreshCall else { return call.finish(with: reply) }
+        call.finish(with: copy reply)
+        handleRefreshResult(reply.result)
     }
 
     /// Removes a call from the queue, link or fan-out that holds it. A late reply is then ignored.

@@ -12,9 +12,7 @@ extension ClientEventLoop {
     /// Sends the call directly to its key's replicas if possible, and returns whether it did. This
     /// is tried once per call, and only if the call specifies a consistency level.
     func tryFanOut(_ call: PendingCall) -> Bool {
-        guard call.mayFanOut, case .direct = configuration.routing,
-            case .owner(let partition) = call.target
-        else { return false }
+        guard call.mayFanOut, routesDirectly, let partition = call.partition else { return false }
         call.mayFanOut = false
         switch call.request {
         case .get(let key, let level?, let atLeast) where level != .localQuorum:
@@ -43,16 +41,17 @@ extension ClientEventLoop {
         }
     }
 
-    /// Returns the owners of a partition, or nil if a fan-out cannot use them. Starts connecting to
-    /// disconnected owners for later calls.
+    /// Returns the owners of a partition, or nil if a fan-out cannot use them.
     private func owners(of partition: Partition) -> PartitionOwnerLinks? {
         guard let group = ownerGroups[partition] ?? makeOwnerGroup(of: partition),
             group.supportsFanOut
         else { return nil }
-        for link in group.preferred.links where link.state == .idle && link.retryAt <= now {
-            connect(link)
-        }
         return group
+    }
+
+    /// Starts connecting to disconnected owners, for later calls.
+    private func connectIdle(_ links: [NodeLink]) {
+        for link in links where link.state == .idle && link.retryAt <= now { connect(link) }
     }
 
     /// Returns nil for a partition that only nodes may coordinate during a rebalance.
@@ -68,9 +67,10 @@ extension ClientEventLoop {
         let size = FrameHeader.size + ReadMessage.headerSize + key.bytes.count
         guard let order = order(of: group, taking: size, level) else { return false }
         let fanOut = registerFanOut(call, key, order.links)
-        var read = ReadCoordinator(owners: order.ids, level: level, atLeast: atLeast ?? .zero)
-        fanOut.hasMinimumVersion = read.atLeast != .zero
-        for request in read.start() { sendRead(of: fanOut, wantsValue: request.wantsValue) }
+        let read = LazyReadCoordinator(
+            key, owners: order.ids, level: level, atLeast: atLeast ?? .zero)
+        fanOut.hasMinimumVersion = atLeast ?? .zero != .zero
+        for index in 0..<read.initialRequests { sendRead(of: fanOut, wantsValue: index == 0) }
         fanOut.startedAt = now
         if read.canHedge { scheduleHedge(of: fanOut) }
         fanOut.read = consume read
@@ -82,12 +82,18 @@ extension ClientEventLoop {
         -> OwnerContactOrder?
     {
         let links = group.nearest.links
-        if links.allSatisfy({ canAccept(size, $0) && !$0.isUnresponsive }) {
+        var keepsAllInMemory = true
+        let isHealthy = links.allSatisfy {
+            keepsAllInMemory = keepsAllInMemory && $0.keepsAllInMemory
+            return canAccept(size, $0) && !$0.isUnresponsive
+        }
+        if isHealthy {
             // A node that evicts values or spills them to disk must see reads to know which keys
             // are in use, so reads then go to the key's first owner, in any zone (rule E1).
-            guard links.allSatisfy({ $0.keepsAllInMemory }) else { return group.preferred }
+            guard keepsAllInMemory else { return group.preferred }
             return level == .one ? group.nearest : group.order(rotatedBy: readRotation)
         }
+        connectIdle(group.preferred.links)
         let usable = links.filter { canAccept(size, $0) }
         guard usable.count >= max(1, level.repliesNeeded(of: links.count)) else { return nil }
         // Unresponsive owners go last, so that only the first reads wait for their timeout.
@@ -104,9 +110,13 @@ extension ClientEventLoop {
         let bytes = record.encoded()
         let size = FrameHeader.size + WriteMessage.size + bytes.count
         guard size <= configuration.maxFrame, owners.links.allSatisfy({ canAccept(size, $0) })
-        else { return false }
+        else {
+            connectIdle(owners.links)
+            return false
+        }
         let fanOut = registerFanOut(call, record.key, owners.links)
-        fanOut.write = WriteCoordinator(owners: owners.ids, level: level, version: record.version)
+        fanOut.write = LazyWriteCoordinator(
+            owners: owners.ids, level: level, version: record.version)
         for _ in owners.links.indices {
             let link = fanOut.beginNextRequest()
             markDirty(link)

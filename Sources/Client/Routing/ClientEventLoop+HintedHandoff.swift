@@ -19,7 +19,8 @@ extension ClientEventLoop {
     func reportMissedWrite(_ fanOut: FanOutRequest) {
         fanOut.markUnresponsive()
         removeFanOut(fanOut)
-        guard let write = fanOut.write, !write.missing.isEmpty,
+        guard fanOut.write?.isAcceptedByAll == false, let write = fanOut.write?.coordinator,
+            !write.missing.isEmpty,
             let holder = fanOut.links.first(where: {
                 $0.state == .ready && write.holders.contains($0.member)
             }), let connection = holder.connection

@@ -13,14 +13,15 @@ extension ClientEventLoop {
         defer { refreshIfStale(epoch: header.epoch, at: link.address) }
         let epoch = header.epoch
         return unsafe FanOutReplies.decode(
-            header, body, write: { handleWriteReply($1, to: $0, epoch, on: link) },
+            header, body, key: { fanOuts[$0]?.key },
+            write: { handleWriteReply($1, to: $0, epoch, on: link) },
             read: { handleReadReply(to: $0, epoch, on: link, $1) })
     }
 
     private func handleWriteReply(
         _ reply: WriteCoordinator.Reply, to id: UInt64, _ epoch: UInt64, on link: NodeLink
     ) {
-        guard let fanOut = fanOuts[id], fanOut.write != nil, let index = fanOut.endRequest(on: link)
+        guard let fanOut = fanOuts[id], fanOut.isWrite, let index = fanOut.endRequest(on: link)
         else { return }
         if !fanOut.isAcknowledged {
             guard acceptReply(fanOut, epoch, from: link) else { return }
@@ -37,15 +38,14 @@ extension ClientEventLoop {
     private func handleReadReply(
         to id: UInt64, _ epoch: UInt64, on link: NodeLink, _ reply: (Bool) -> ReplicaReadReply?
     ) {
-        guard let fanOut = fanOuts[id], fanOut.write == nil,
+        guard let fanOut = fanOuts[id], !fanOut.isWrite,
             let index = fanOut.endRequest(on: link),
             acceptReply(fanOut, epoch, from: link)
         else { return }
         if let began = fanOut.startedAt { link.tailLatency.record(now - began) }
         guard let reply = reply(fanOut.wantsValue(of: index)) else { return fallBack(fanOut) }
         observe(reply.version.clock.rawValue)
-        guard let step = fanOut.read?.count(reply, at: index) else { return fallBack(fanOut) }
-        proceed(fanOut, step)
+        if let step = fanOut.read?.receive(reply, at: index) { proceed(fanOut, step) }
     }
 
     /// Returns whether a reply may count towards the quorum; otherwise reroutes the call to a
@@ -70,25 +70,25 @@ extension ClientEventLoop {
 
     /// Records that the connection to the owner at `index` was lost before it replied.
     func handleDisconnect(_ fanOut: FanOutRequest, at index: Int, wasTransmitted: Bool) {
-        guard let owner = fanOut.read?.owners[index] else {
+        guard let step = fanOut.read?.disconnect(at: index) else {
             return recordWriteReply(wasTransmitted ? .lost : .unreachable, of: fanOut, at: index)
         }
-        if let step = fanOut.read?.receive(.unreachable, from: owner) { proceed(fanOut, step) }
+        proceed(fanOut, step)
     }
 
     private func recordWriteReply(
         _ reply: WriteCoordinator.Reply, of fanOut: FanOutRequest, at index: Int
     ) {
-        guard let version = fanOut.write?.version, let owner = fanOut.write?.owners[index],
-            let step = fanOut.write?.receive(reply, from: owner, attempt: version)
+        guard let version = fanOut.write?.version,
+            let step = fanOut.write?.receive(reply, at: index)
         else { return }
         switch step {
-        case .finish(.written(let version, let acks)):
+        case .written(let acks):
             let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.links.count)
             fanOut.isAcknowledged = true
             return finish(fanOut.call, .init(result: .success(.written(receipt))))
-        case .retry: fanOut.mayUseNewVersion = true
-        case .wait, .finish, .storeLocally: break
+        case .mayUseNewVersion: fanOut.mayUseNewVersion = true
+        case .wait: break
         }
         // Wait for the remaining replies, which show whether a failed write may have been applied.
         guard !fanOut.hasPendingReplies else { return }
@@ -98,16 +98,12 @@ extension ClientEventLoop {
         if fanOut.isAcknowledged { reportMissedWrite(fanOut) } else { fallBack(fanOut) }
     }
 
-    private func proceed(_ fanOut: FanOutRequest, _ step: ReadCoordinator.Step) {
+    private func proceed(_ fanOut: FanOutRequest, _ step: LazyReadCoordinator.Step) {
         switch step {
         case .wait: break
         case .send(let requests): sendReads(requests, of: fanOut)
-        case .finish(let outcome):
-            guard let response = fanOut.read?.clientResponse(outcome, of: fanOut.key) else {
-                return fallBack(fanOut)
-            }
-            finish(fanOut.call, .init(result: .success(response)))
-        case .readRepair: fallBack(fanOut)
+        case .finish(let entry): finish(fanOut.call, .init(result: .success(.entry(entry))))
+        case .fallBack: fallBack(fanOut)
         }
     }
 
@@ -140,19 +136,11 @@ extension ClientEventLoop {
     private func fallBack(_ fanOut: FanOutRequest) {
         let call = fanOut.call
         retire(fanOut)
-        if let write = fanOut.write, !write.isCertainlyAbsent {
+        if let write = fanOut.write?.coordinator, !write.isCertainlyAbsent {
             call.timestampFloor = write.version.clock
             if !fanOut.mayUseNewVersion { call.pinVersion(write.version) }
         }
         call.stage = .unrouted
         backlog.append(call)
-    }
-}
-
-extension ReadCoordinator {
-    /// Counts the reply of the owner at `index`, or returns nil if a client may not count it. One
-    /// mutating call works in place, whereas each query would copy the state machine.
-    fileprivate mutating func count(_ reply: ReplicaReadReply, at index: Int) -> Step? {
-        clientMayCount(reply) ? receive(reply, from: owners[index]) : nil
     }
 }

@@ -9,9 +9,7 @@ extension ClientEventLoop {
     private static let refreshInterval = Duration.milliseconds(100)
 
     func needsTopology(_ call: PendingCall) -> Bool {
-        guard topology == nil, case .owner = call.target, case .direct = configuration.routing
-        else { return false }
-        return true
+        memberLinks.isEmpty && topology == nil && call.partition != nil && routesDirectly
     }
 
     /// Suspends a call until the topology has been refreshed. The call fails if there is still no
@@ -33,9 +31,7 @@ extension ClientEventLoop {
 
     /// Returns whether a node's epoch is newer than the client's. A nil epoch counts as newer.
     func isStale(comparedTo epoch: UInt64?) -> Bool {
-        guard case .direct = configuration.routing, let known = topology?.epoch else {
-            return false
-        }
+        guard routesDirectly, let known = topology?.epoch else { return false }
         return epoch ?? .max > known
     }
 
@@ -48,7 +44,7 @@ extension ClientEventLoop {
 
     /// Adopts a topology that a node has sent unasked, because a rebalance has ended.
     func handleAnnouncement(_ announced: Topology) {
-        if case .direct = configuration.routing { adopt(announced) }
+        if routesDirectly { adopt(announced) }
     }
 
     /// Fetches the topology unless a request is in flight. If it is too early, wakes the event loop

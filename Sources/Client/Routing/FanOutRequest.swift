@@ -2,8 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// A get or set that the client coordinates itself by sending it directly to the key's owners.
-/// Replies are counted by the same quorum coordinators that nodes use. Accessed only by the
-/// dispatcher thread.
+/// Accessed only by the dispatcher thread.
 final class FanOutRequest {
     // Exclusivity checks are disabled on hot properties: one thread accesses them, without
     // re-entry.
@@ -17,8 +16,8 @@ final class FanOutRequest {
     /// client has adopted a later one (rule M1).
     let epoch: UInt64
     /// Exactly one of `read` and `write` is set.
-    @safe @exclusivity(unchecked) var read: ReadCoordinator?
-    @safe @exclusivity(unchecked) var write: WriteCoordinator?
+    @safe @exclusivity(unchecked) var read: LazyReadCoordinator?
+    @safe @exclusivity(unchecked) var write: LazyWriteCoordinator?
     /// One bit per index of `links`, set while that owner's reply is pending.
     @safe @exclusivity(unchecked) private var pendingMask: UInt64 = 0
     /// One bit per index of `links`, set if the value was requested from that owner.
@@ -53,6 +52,8 @@ final class FanOutRequest {
         self.links = links
         self.ownerDeadline = ownerDeadline
     }
+
+    var isWrite: Bool { write?.version != nil }
 
     var hasPendingReplies: Bool { pendingMask != 0 }
 

@@ -4,7 +4,7 @@ import Synchronization
 /// A request in progress: its target, deadline, retry state and eventual reply.
 @safe final class PendingCall: @unchecked Sendable {
     // Sendable: `result` and `waiter` are each written once, before their bit in `handover` is set,
-    // and read only after it. `cancelled` is atomic, and the other mutable properties are accessed
+    // and used by the other side only after it. `cancelled` is atomic, and the other mutable properties are accessed
     // only by the dispatcher thread.
 
     /// The nodes that may receive a request.
@@ -51,6 +51,8 @@ import Synchronization
     /// True if the client, not the application, made the write reuse an earlier attempt's version.
     private var isAutomaticRetry = false
     let target: Target
+    /// The partition of the target `owner`; nil for other targets.
+    let partition: Partition?
     let timeout: Duration
     let deadline: Instant
     /// True for the client's own requests, such as a topology refresh, which are exempt from
@@ -63,10 +65,9 @@ import Synchronization
 
     // Accessed only by the dispatcher thread.
     @safe @exclusivity(unchecked) var stage = Stage.unrouted
-    /// The nodes that this call has tried and must not try again.
-    var tried: [Address] = []
-    /// The connection failures of the tried nodes that could not be reached.
-    var connectionFailures: [Failure] = []
+    @safe @exclusivity(unchecked) private(set) var isFinished = false
+    /// Nil until an attempt fails, which keeps most calls small.
+    @safe @exclusivity(unchecked) private var attempts: FailedAttempts?
     /// Whether the client may still send this call directly to the replicas and count the quorum.
     @safe @exclusivity(unchecked) var mayFanOut = true
     /// The timestamp of an earlier attempt that an owner may have stored. The next attempt must use
@@ -74,8 +75,12 @@ import Synchronization
     var timestampFloor: HybridTimestamp?
     /// The number of times the request has been written to a connection.
     @safe @exclusivity(unchecked) var sendCount = 0
-    /// The most recent failure, which is reported if no attempts remain.
-    var lastFailure: Failure?
+
+    private final class FailedAttempts {
+        var tried: [Address] = []
+        var connectionFailures: [Failure] = []
+        var lastFailure: Failure?
+    }
 
     /// The stage that a call has reached in the dispatcher.
     enum Stage {
@@ -93,11 +98,12 @@ import Synchronization
     }
 
     init(
-        _ request: Request, to target: Target, timeout: Duration, at now: Instant,
+        _ request: consuming Request, to target: Target, timeout: Duration, at now: Instant,
         isInternal: Bool = false
     ) {
         self.request = request
         self.target = target
+        if case .owner(let owned) = target { partition = owned } else { partition = nil }
         self.timeout = timeout
         deadline = now + timeout
         self.isInternal = isInternal
@@ -111,9 +117,11 @@ import Synchronization
     var isComplete: Bool { handover.load(ordering: .acquiring) & Handover.completed != 0 }
 
     /// Ends the call. The caller receives the first such reply after `complete`.
-    func finish(with reply: Reply) {
+    func finish(with reply: consuming Reply) {
         stage = .done
-        if result == nil { result = reply }
+        guard !isFinished else { return }
+        isFinished = true
+        result = consume reply
     }
 
     /// Resumes the caller of a finished call. Any thread may call this, and more than once.
@@ -122,8 +130,9 @@ import Synchronization
         if earlier.oldValue == Handover.awaited { unsafe waiter?.resume() }
     }
 
-    /// Waits for the reply. At most one task may wait at a time.
-    func reply() async -> Reply {
+    /// Waits until the call is complete. At most one task may wait.
+    @inline(__always)
+    func waitUntilComplete() async {
         if !isComplete {
             unsafe await withUnsafeContinuation { continuation in
                 waiter = unsafe continuation
@@ -131,12 +140,40 @@ import Synchronization
                 if earlier.oldValue == Handover.completed { unsafe continuation.resume() }
             }
         }
-        guard let result else { preconditionFailure("a call was completed without a reply") }
-        return result
+    }
+
+    /// Removes and returns the reply of a complete call.
+    func takeReply() -> Reply {
+        guard let reply = result.take() else { preconditionFailure("the call has no reply") }
+        return reply
     }
 }
 
 extension PendingCall {
+    /// The nodes that this call has tried and must not try again.
+    var tried: [Address] {
+        get { attempts?.tried ?? [] }
+        set { failedAttempts().tried = newValue }
+    }
+
+    /// The connection failures of the tried nodes that could not be reached.
+    var connectionFailures: [Failure] {
+        get { attempts?.connectionFailures ?? [] }
+        set { failedAttempts().connectionFailures = newValue }
+    }
+
+    /// The most recent failure, which is reported if no attempts remain.
+    var lastFailure: Failure? {
+        get { attempts?.lastFailure }
+        set { failedAttempts().lastFailure = newValue }
+    }
+
+    private func failedAttempts() -> FailedAttempts {
+        let existing = attempts ?? FailedAttempts()
+        attempts = existing
+        return existing
+    }
+
     var isRead: Bool { request.isRead }
 
     /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on

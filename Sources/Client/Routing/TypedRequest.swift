@@ -15,6 +15,7 @@ struct TypedRequest<Output: Sendable>: Sendable {
     ///
     /// - Throws: `badResponse` if the response is of another kind. A write may then have been
     ///   applied.
+    @inline(__always)
     func output(in response: Response) throws(Failure) -> Output {
         guard let value = extract(response) else {
             throw request.isRead ? .unexpectedResponse : .unexpectedResponse.indefinite
@@ -117,6 +118,7 @@ extension TypedRequest<ChaosReport> {
 }
 
 extension TypedRequest<Entry?> {
+    @inline(__always)
     static func entry(
         of key: Key, _ level: Consistency?, atLeast: Version? = nil
     ) -> Self {
@@ -128,6 +130,7 @@ extension TypedRequest<Entry?> {
 
 extension TypedRequest<WriteReceipt> {
     /// Wraps a set, delete or expire request, whose result is a write receipt.
+    @inline(__always)
     static func receipt(for request: Request) -> Self {
         Self(request) { if case .written(let receipt) = $0 { receipt } else { nil } }
     }

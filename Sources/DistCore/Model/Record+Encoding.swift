@@ -11,7 +11,7 @@ extension Record {
             keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
         // Safe: the last word is zeroed for the padding, and `write` sets all bytes before that.
         return unsafe [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
-            let bytes = unsafe UnsafeMutableRawBufferPointer(buffer)
+            let bytes = UnsafeMutableRawBufferPointer(buffer)
             unsafe bytes.storeBytes(of: 0, toByteOffset: size - 8, as: UInt64.self)
             unsafe write(to: bytes)
             count = size
