@@ -25,10 +25,15 @@ public final class GrepvineClient: Sendable {
     /// The configuration that the client was created with.
     public let configuration: GrepvineClientConfiguration
     private let lifecycle = ClientLifecycle()
+    /// The client's side of its hooks; nil if the configuration has none.
+    let instruments: ClientInstruments?
 
     /// Creates a client that is not running yet. A call waits for `start()` or `run()`, and fails
     /// with `notRunning` if its timeout passes first.
-    public init(_ configuration: GrepvineClientConfiguration) { self.configuration = configuration }
+    public init(_ configuration: GrepvineClientConfiguration) {
+        self.configuration = configuration
+        instruments = ClientInstruments(configuration)
+    }
 
     deinit { lifecycle.stop() }
 
@@ -37,7 +42,7 @@ public final class GrepvineClient: Sendable {
     /// - Throws: `badConfiguration` if a setting is invalid, `alreadyRunning` if the client was
     ///   already started, `notRunning` if it was shut down, or `unavailable` if its thread or event
     ///   loop cannot be created.
-    public func start() throws(GrepvineFailure) { try lifecycle.start(configuration) }
+    public func start() throws(GrepvineFailure) { try lifecycle.start(configuration, instruments) }
 
     /// Runs the client until the task is cancelled or `shutdown()` is called. Calls `start()` first
     /// if necessary.
@@ -165,6 +170,7 @@ extension Client {
         let call = PendingCall(
             request, to: target, timeout: timeout, at: SystemClock.instant(),
             isInternal: isInternal)
+        if instruments != nil { call.operation = ObservedOperation.current }
         if dispatcher.submissions.post(call) { return call }
         if dispatcher.isStopping { throw .clientShutDown }
         throw Failure(

@@ -106,6 +106,7 @@ extension ClientEventLoop {
 
     private func handleWelcome(_ link: NodeLink, _ welcome: HandshakeWelcome) {
         if let failure = handshakeFailure(for: welcome, from: link) { return fail(link, failure) }
+        instruments?.connected(to: link.address, welcome)
         link.state = .ready
         link.attemptDeadline = .distantFuture
         link.failures = 0

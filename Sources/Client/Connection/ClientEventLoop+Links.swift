@@ -107,6 +107,7 @@ extension ClientEventLoop {
     /// Closes a failed connection or attempt and starts its backoff. Its calls are rerouted if that
     /// is safe.
     func fail(_ link: NodeLink, _ failure: Failure) {
+        instruments?.failing(link, failure)
         let wasReady = link.state == .ready
         let sent = link.inFlight.sorted { $0.key < $1.key }
         let pendingFanOuts = fanOuts.all.compactMap { fanOut in
@@ -148,6 +149,7 @@ extension ClientEventLoop {
 
     /// Closes the connection and resets the link, without completing its calls.
     func close(_ link: NodeLink) {
+        instruments?.closing(link)
         closeSocket(link)
         linksByToken[link.token] = nil
         link.state = .idle

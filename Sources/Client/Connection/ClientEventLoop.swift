@@ -31,6 +31,7 @@ final class ClientEventLoop: @unchecked Sendable {
     // Accessed only by the dispatcher thread.
     var poller: Poller
     var tls: ClientTLS?
+    var instruments: ClientInstruments?
     @safe @exclusivity(unchecked) var now = SystemClock.instant()
     var random = SeededGenerator(seed: .random(in: .min ... .max))
     /// When to next check for expired call deadlines and connection timers; never after the

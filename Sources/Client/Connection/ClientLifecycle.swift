@@ -26,12 +26,17 @@ final class ClientLifecycle: @unchecked Sendable {
         }
     }
 
-    func start(_ configuration: ClientConfiguration) throws(Failure) {
+    func start(_ configuration: ClientConfiguration, _ instruments: ClientInstruments?)
+        throws(Failure)
+    {
         if let reason = configuration.validationError { throw Failure(.badConfiguration, reason) }
         let tls = try configuration.tls.map(ClientTLS.init)
         let dispatcher: ClientEventLoop
+        let reporter: HookReporter?
         do throws(SocketError) {
             dispatcher = try ClientEventLoop(configuration, tls: tls)
+            dispatcher.instruments = instruments
+            reporter = try instruments?.makeReporter { nil }
         } catch {
             throw Failure(.unavailable, "cannot start the client: \(error)")
         }
@@ -42,8 +47,15 @@ final class ClientLifecycle: @unchecked Sendable {
             case .ended: throw .clientShutDown
             }
         }
-        let isStarted = WorkerThread.detach("grepvine-client") { [self] in end(dispatcher.run()) }
+        let isStarted =
+            reporter?.start() != false
+            && WorkerThread.detach("grepvine-client") { [self] in
+                let failure = dispatcher.run()
+                reporter?.stop()
+                end(failure)
+            }
         if !isStarted {
+            reporter?.stop()
             let failure = Failure(.unavailable, "cannot start the client: thread creation failed")
             end(failure)
             throw failure

@@ -85,13 +85,16 @@ extension ClientEventLoop {
         }
         lastRequestID += 1
         call.sendCount += 1
+        if call.sendCount > 1 {
+            instruments?.retrying(call, reason: call.lastFailure?.code.rawValue ?? "rerouted")
+        }
         call.stage = .sent(
             link, id: lastRequestID, start: connection.bytesSent + UInt64(connection.output.count))
         link.inFlight[lastRequestID] = call
         let header = FrameHeader(
             kind: FrameKind.request.rawValue, requestID: lastRequestID, epoch: topology?.epoch ?? 0,
             clock: call.timestampFloor?.rawValue ?? 0,
-            deadline: Self.wireDeadline(call.deadline - now))
+            deadline: Self.wireDeadline(call.deadline - now), trace: call.trace)
         unsafe writer.withBytes { unsafe connection.output.appendFrame(header, body: $0) }
         markDirty(link)
     }

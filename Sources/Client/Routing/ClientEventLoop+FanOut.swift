@@ -120,7 +120,8 @@ extension ClientEventLoop {
         for _ in owners.links.indices {
             let link = fanOut.beginNextRequest()
             markDirty(link)
-            if link.supportsBatches, bytes.count <= ClientRequestBatcher.maxItemSize {
+            if link.supportsBatches, bytes.count <= ClientRequestBatcher.maxItemSize, !call.isTraced
+            {
                 useBatches(of: link, for: fanOut.epoch)
                 if link.writes.add(fanOut.id, bytes) { flushBatches(of: link) }
             } else {
@@ -158,6 +159,7 @@ extension ClientEventLoop {
         let key = fanOut.key.bytes
         markDirty(link)
         guard link.supportsBatches, key.count <= ClientRequestBatcher.maxItemSize,
+            !fanOut.call.isTraced,
             // A read with a minimum version is not batched: a batched reply cannot say whether that
             // version was deleted.
             !fanOut.hasMinimumVersion
@@ -175,7 +177,8 @@ extension ClientEventLoop {
     private func header(_ kind: FrameKind, of fanOut: FanOutRequest) -> FrameHeader {
         FrameHeader(
             kind: kind.rawValue, requestID: fanOut.id, epoch: fanOut.epoch,
-            clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.call.deadline - now))
+            clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.call.deadline - now),
+            trace: fanOut.call.trace)
     }
 
     /// Returns whether `time` is within the clock skew tolerance of the cluster time.

@@ -135,6 +135,7 @@ extension ClientEventLoop {
     /// The call does not wait for a newer topology, since any node can coordinate any key.
     private func fallBack(_ fanOut: FanOutRequest) {
         let call = fanOut.call
+        instruments?.retrying(call, reason: "needs-coordinator")
         retire(fanOut)
         if let write = fanOut.write?.coordinator, !write.isCertainlyAbsent {
             call.timestampFloor = write.version.clock

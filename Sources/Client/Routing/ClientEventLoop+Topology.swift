@@ -80,6 +80,7 @@ extension ClientEventLoop {
     private func handleRefreshFailure(
         _ waiting: [PendingCall], _ cause: String, _ code: Failure.Code
     ) {
+        instruments?.topologyRefreshFailed(code)
         guard topology == nil else {
             backlog += waiting
             return
@@ -97,6 +98,7 @@ extension ClientEventLoop {
             else { return }
         }
         topology = fetched
+        instruments?.adopted(fetched)
         // Eviction may have been enabled since the handshakes.
         if fetched.settings.values["eviction"] == "s3fifo" {
             for link in links.values { link.keepsAllInMemory = false }

@@ -62,6 +62,8 @@ import Synchronization
     @safe @exclusivity(unchecked) private var result: Reply?
     @safe @exclusivity(unchecked) private var waiter: UnsafeContinuation<Void, Never>?
     private let cancelled = Atomic(false)
+    /// The operation that made the call, if the client has hooks. It is set before submission.
+    @safe @exclusivity(unchecked) var operation: ObservedOperation?
 
     // Accessed only by the dispatcher thread.
     @safe @exclusivity(unchecked) var stage = Stage.unrouted

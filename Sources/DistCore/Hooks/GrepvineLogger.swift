@@ -1,7 +1,7 @@
 /// A destination for structured log events, such as a bridge to swift-log.
 public protocol GrepvineLogger: Sendable {
-    /// Returns whether events of this level are wanted. It must return at once, because it is
-    /// called on an I/O thread before an event is built.
+    /// Returns whether events of this level are wanted. It must return at once, because an
+    /// embedded node calls it on its own thread. A client notices a new answer within a second.
     func isEnabled(_ level: GrepvineLogEvent.Level) -> Bool
 
     /// Records an event of a level that is enabled.

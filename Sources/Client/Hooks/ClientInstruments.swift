@@ -1,0 +1,127 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Synchronization
+
+/// The client's side of its hooks. It queues log events and measurements for the reporter thread,
+/// so that the event loop never runs the application's code (design decision 0100).
+///
+/// A client without hooks has no instance. Any thread may call any method.
+final class ClientInstruments: Sendable {
+    /// An entry of the reporter's queue.
+    enum Report: Sendable {
+        case log(GrepvineLogEvent)
+        case operation(ObservedOperation.Name, Duration, errorType: String?)
+        case increment(ClientCounter)
+    }
+
+    /// The capacity of the queue. Further reports are dropped and counted.
+    static let maxQueuedReports = 65_536
+    /// The number of queued measurements that wakes the reporter, which otherwise runs once a
+    /// second.
+    private static let reportsPerWakeup = 1024
+    private static let maxFieldLength = 256
+
+    let configuration: ClientConfiguration
+    /// The attributes that every span has.
+    let spanAttributes: [String: GrepvineSpanAttribute]
+    /// The number of connections that have completed their handshake and are open.
+    let connections = Atomic(0)
+    /// The number of reports dropped since the reporter last took the count.
+    let droppedReports = Atomic(0)
+    /// The queue, or the error that prevented its creation; nil if only a tracer is set.
+    private let reports: Result<Mailbox<Report>, SocketError>?
+    /// The levels that the logger enabled when it was last asked, one bit for each.
+    private let enabledLevels = Atomic<UInt8>(0)
+
+    /// Returns nil if the configuration has no hooks.
+    init?(_ configuration: ClientConfiguration) {
+        let hooks = configuration.hooks
+        let needsReporter = hooks.logger != nil || hooks.metrics != nil
+        guard needsReporter || hooks.tracer != nil else { return nil }
+        self.configuration = configuration
+        spanAttributes = Self.spanAttributes(of: configuration)
+        reports = needsReporter ? Result(catching: Self.makeQueue) : nil
+    }
+
+    private static func makeQueue() throws(SocketError) -> Mailbox<Report> {
+        let queue = Mailbox<Report>(
+            capacity: maxQueuedReports, maxDeferred: reportsPerWakeup, wakeup: try Wakeup())
+        queue.deferWakeups()
+        return queue
+    }
+
+    private static func spanAttributes(of configuration: ClientConfiguration)
+        -> [String: GrepvineSpanAttribute]
+    {
+        var server = configuration.seeds.first
+        if case .proxy(let address) = configuration.routing { server = address }
+        var attributes = ["db.system.name": GrepvineSpanAttribute.string("grepvine")]
+        attributes["db.namespace"] = configuration.cluster.map { .string($0) }
+        attributes["server.address"] = server.map { .string($0.host) }
+        attributes["server.port"] = server.map { .integer(Int($0.port)) }
+        return attributes
+    }
+
+    /// Returns a reporter that is not started yet, or nil if only a tracer is set.
+    ///
+    /// - Parameter nearCache: Returns the near cache's statistics, or nil if there is none.
+    func makeReporter(nearCache: @escaping @Sendable () -> GrepvineNearCacheStatistics?)
+        throws(SocketError) -> HookReporter?
+    {
+        guard let queue = try reports?.get() else { return nil }
+        refreshLogLevels()
+        return try HookReporter(self, queue: queue, nearCache: nearCache)
+    }
+
+    /// Asks the logger which levels are enabled. The event loop must not call this method.
+    func refreshLogLevels() {
+        guard let logger = configuration.hooks.logger else { return }
+        let enabled = GrepvineLogEvent.Level.allCases.filter(logger.isEnabled)
+        enabledLevels.store(enabled.reduce(0) { $0 | $1.bit }, ordering: .relaxed)
+    }
+
+    /// Queues a log event if its level is enabled.
+    func log(
+        _ level: GrepvineLogEvent.Level, _ name: String,
+        _ fields: @autoclosure () -> KeyValuePairs<String, String>
+    ) {
+        guard enabledLevels.load(ordering: .relaxed) & level.bit != 0 else { return }
+        post(.log(makeEvent(level, name, fields())))
+        if case .success(let queue) = reports { queue.wakeup.signal() }
+    }
+
+    /// Returns a log event of this client, with long values truncated.
+    func makeEvent(
+        _ level: GrepvineLogEvent.Level, _ name: String, _ fields: KeyValuePairs<String, String>
+    ) -> GrepvineLogEvent {
+        GrepvineLogEvent(
+            time: SystemClock.wall(), level: level, source: configuration.name, name: name,
+            fields: fields.map {
+                ($0.key, String(decoding: $0.value.utf8.prefix(Self.maxFieldLength), as: UTF8.self))
+            })
+    }
+
+    func increment(_ counter: ClientCounter) { measure(.increment(counter)) }
+
+    /// Queues a measurement if a metrics recorder is set.
+    func measure(_ report: Report) {
+        if configuration.hooks.metrics != nil { post(report) }
+    }
+
+    /// Queues a report, or counts it as dropped if the queue is full.
+    func post(_ report: Report) {
+        guard case .success(let queue) = reports, !queue.post(report) else { return }
+        droppedReports.add(1, ordering: .relaxed)
+    }
+}
+
+extension GrepvineLogEvent.Level {
+    fileprivate var bit: UInt8 {
+        switch self {
+        case .debug: 1
+        case .info: 2
+        case .warning: 4
+        case .error: 8
+        }
+    }
+}

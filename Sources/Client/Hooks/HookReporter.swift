@@ -1,0 +1,83 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Synchronization
+
+/// The thread that calls a client's logger and metrics recorder. It holds no lock while it does,
+/// and nothing but `stop` waits for it.
+final class HookReporter: Sendable {
+    /// The longest time for which a stopping client waits for its hooks.
+    private static let flushTimeout = Duration.seconds(1)
+
+    private let instruments: ClientInstruments
+    private let queue: Mailbox<ClientInstruments.Report>
+    private let nearCache: @Sendable () -> GrepvineNearCacheStatistics?
+    /// Signalled when the thread has delivered its last report.
+    private let finished: Wakeup
+
+    init(
+        _ instruments: ClientInstruments, queue: Mailbox<ClientInstruments.Report>,
+        nearCache: @escaping @Sendable () -> GrepvineNearCacheStatistics?
+    ) throws(SocketError) {
+        self.instruments = instruments
+        self.queue = queue
+        self.nearCache = nearCache
+        finished = try Wakeup()
+    }
+
+    /// Starts the thread. Returns false if the system cannot create one.
+    func start() -> Bool { WorkerThread.detach("grepvine-hooks") { [self] in run() } }
+
+    /// Ends the thread, and blocks until it has delivered the queued reports or `flushTimeout` has
+    /// passed.
+    func stop() {
+        queue.close()
+        // Without a poller the client stops at once, and the reports are delivered afterwards.
+        guard let poller = try? Poller(capacity: 1),
+            (try? poller.add(finished.descriptor, token: 0, interest: .read)) != nil
+        else { return }
+        _ = try? poller.wait(timeout: Self.flushTimeout)
+    }
+
+    private func run() {
+        let configuration = instruments.configuration
+        let metrics = configuration.hooks.metrics.map {
+            ClientMetrics($0, client: configuration.name)
+        }
+        queue.serve {
+            reportState(to: metrics)
+        } _: { reports in
+            for report in reports { deliver(report, to: metrics) }
+            reportState(to: metrics)
+        }
+        reportState(to: metrics)
+        finished.signal()
+    }
+
+    private func deliver(_ report: ClientInstruments.Report, to metrics: ClientMetrics?) {
+        switch report {
+        case .log(let event): log(event)
+        case .increment(let counter): metrics?.add(1, to: counter)
+        case .operation(let name, let duration, let errorType):
+            metrics?.record(name, duration, errorType: errorType)
+        }
+    }
+
+    private func log(_ event: GrepvineLogEvent) {
+        guard let logger = instruments.configuration.hooks.logger, logger.isEnabled(event.level)
+        else { return }
+        logger.log(event)
+    }
+
+    /// Reports the values that are sampled instead of queued, and so are never dropped.
+    private func reportState(to metrics: ClientMetrics?) {
+        instruments.refreshLogLevels()
+        let dropped = instruments.droppedReports.exchange(0, ordering: .relaxed)
+        if dropped > 0 {
+            log(instruments.makeEvent(.warning, "reports-dropped", ["count": "\(dropped)"]))
+            metrics?.add(dropped, to: .droppedReports)
+        }
+        guard let metrics else { return }
+        metrics.set(.connections, to: instruments.connections.load(ordering: .relaxed))
+        if let statistics = nearCache() { metrics.record(statistics) }
+    }
+}

@@ -1,0 +1,144 @@
+import GrepvineTransport
+import Synchronization
+import Testing
+
+@testable import GrepvineClient
+
+@Suite("Log and metric hooks", .timeLimit(.minutes(1)))
+struct HookTests {
+    /// Runs `body` with a client of the scripted cluster, and returns when the hooks have received
+    /// the reports that were queued meanwhile.
+    private func observe(
+        _ cluster: FakeCluster, _ hooks: RecordingHooks,
+        configure: (inout ClientConfiguration) -> Void = { _ in },
+        _ body: (Client) async throws -> Void
+    ) async throws {
+        defer { cluster.stop() }
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        configuration.timeout = .seconds(30)
+        configuration.hooks = hooks.all
+        configure(&configuration)
+        try await withClient(configuration) { client in
+            try await body(client)
+            client.instruments?.log(.error, "end", [:])
+            await hooks.events.first { $0.contains { $0.name == "end" } }
+        }
+    }
+
+    @Test("each operation is timed once, with one handle for each series")
+    func durations() async throws {
+        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        try await observe(cluster, hooks) { client in
+            for _ in 0..<3 { _ = try await client.get("k") }
+            _ = try await client.get(["a", "b", "c"])
+            try await client.set("k", json: 1)
+        }
+        #expect(hooks.values("operation_duration_seconds", "operation=get") == [1, 1, 1])
+        #expect(hooks.values("operation_duration_seconds", "operation=getMany") == [1])
+        #expect(hooks.values("operation_duration_seconds", "operation=set") == [1])
+        #expect(hooks.handles.all.count { $0.contains("duration") } == 3)
+    }
+
+    @Test("the codes that a node invents cannot create series without limit")
+    func errors() async throws {
+        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        cluster.onData {
+            .reply(.failure(Failure(.init(rawValue: "code-\($0.header.requestID)"), "")))
+        }
+        try await observe(cluster, hooks) { client in
+            _ = try? await client.get("")
+            for _ in 0..<ClientMetrics.maxErrorTypes + 9 { _ = try? await client.get("k") }
+        }
+        #expect(hooks.values("operation_errors_total", "operation=get", "error=bad-request") == [1])
+        #expect(hooks.values("operation_errors_total", "operation=get", "error=_OTHER").count == 10)
+    }
+
+    @Test("a lost connection and the retry are logged and counted, without keys or values")
+    func retry() async throws {
+        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        let reads = Atomic(0)
+        cluster.onData { _ in
+            reads.add(1, ordering: .relaxed).oldValue == 0
+                ? .close : .reply(.entry(FakeCluster.entry("secret value")))
+        }
+        try await observe(cluster, hooks) { client in
+            _ = try await client.get("secret key")
+        }
+        let lines = hooks.events.all.filter { $0.name != "connection-closed" }.map(\.description)
+        let address = cluster.seeds[0]
+        let expected = [
+            "info client connected address=\(address) node=n1 protocol=",
+            "info client topology-changed cluster=vines epoch=1 members=1",
+            "warning client connection-lost address=\(address) error=unavailable reason=\"",
+            "info client connected", "debug client retrying operation=get reason=disconnected",
+        ]
+        #expect(zip(lines, expected).count { $0.hasPrefix($1) } == expected.count, "\(lines)")
+        #expect(!lines.contains { $0.contains("secret") })
+        #expect(hooks.values("retries_total") == [1])
+        #expect(hooks.values("connection_failures_total") == [1])
+    }
+
+    @Test("the gauge follows the connections, and is zero after shutdown")
+    func connections() async throws {
+        let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
+        try await observe(cluster, hooks) { client in
+            for node in 0..<2 { _ = try await client.get(cluster.key(ownedBy: node)) }
+            await hooks.updates.first { $0.contains { $0.value == 2 } }
+        }
+        await hooks.updates.first { $0.last { $0.series.contains("connections{") }?.value == 0 }
+        #expect(hooks.values("connections").last == 0)
+    }
+
+    @Test("repeated rejections give one warning, which does not repeat the credentials")
+    func rejection() async throws {
+        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks(minimum: .info))
+        cluster.nodes[0].onHello(.reject(Failure(.unauthenticated, "hunter2 is wrong")))
+        try await observe(cluster, hooks) {
+            $0.credentials = .token("hunter2")
+            ($0.minBackoff, $0.maxBackoff) = (.microseconds(1), .microseconds(1))
+        } _: { client in
+            while cluster.nodes[0].hellos.all.count < 3, !Task.isCancelled {
+                #expect(await thrown { try await client.get("k") }?.code == .unauthenticated)
+            }
+        }
+        #expect(hooks.events.all.map(\.name) == ["connection-failed", "end"])
+        #expect(!hooks.events.all.contains { $0.description.contains("hunter2") })
+    }
+
+    @Test("a hook that never returns delays neither calls nor shutdown, and drops are counted")
+    func blockedHook() async throws {
+        let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
+        defer { cluster.stop() }
+        let (release, entered) = (try Wakeup(), Journal<Void>())
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        configuration.timeout = .seconds(30)
+        configuration.hooks.logger = GrepvineClosureLogger { event in
+            entered.add(())
+            if event.name == "connected", let poller = try? Poller(capacity: 1) {
+                try? poller.add(release.descriptor, token: 0, interest: .read)
+                _ = try? poller.wait(timeout: .seconds(90))
+            }
+            hooks.log(event)
+        }
+        try await withClient(configuration) { client in
+            _ = try await client.get("k")
+            await entered.count(1)
+            for _ in 0...ClientInstruments.maxQueuedReports {
+                client.instruments?.post(.increment(.retries))
+            }
+            _ = try await client.get("k")
+        }
+        #expect(hooks.events.all.isEmpty)
+        release.signal()
+        let events = await hooks.events.first { $0.contains { $0.name == "reports-dropped" } }
+        #expect(events.contains { $0.name == "reports-dropped" && $0.level == .warning })
+    }
+
+    @Test("a value with spaces or control characters cannot forge a log line")
+    func quoting() {
+        let event = GrepvineLogEvent(
+            time: .now, level: .info, source: "app", name: "seen",
+            fields: [("a", "x"), ("b", "y\nerror app forged"), ("c", "")])
+        #expect(event.description == #"info app seen a=x b="y\nerror app forged" c="""#)
+    }
+}

@@ -1,0 +1,96 @@
+import GrepvineClient
+import GrepvineTransport
+import Testing
+
+@Suite("Spans and trace context", .timeLimit(.minutes(1)))
+struct TracingTests {
+    private let hooks = RecordingHooks()
+
+    /// Runs `body` with a traced client that is connected to three scripted owners of every key.
+    private func withOwners(
+        version: UInt16 = ProtocolVersion.supported.upperBound,
+        _ body: (Client, FakeCluster) async throws -> Void
+    ) async throws {
+        let cluster = try FakeCluster(3, replicas: 3)
+        defer { cluster.stop() }
+        for node in cluster.nodes {
+            node.onHello(.welcome(version: version))
+            node.onOwnerFrame(FanOutTests.owner(10, "purple"))
+        }
+        var configuration = ClientConfiguration(seeds: cluster.seeds, cluster: "vines")
+        (configuration.hedgesReads, configuration.ownerTimeout) = (false, .seconds(50))
+        configuration.timeout = .seconds(30)
+        configuration.hooks.tracer = hooks
+        try await withClient(configuration) { client in
+            try await RecordingHooks.$traceFlags.withValue(nil) {
+                _ = try await client.get("first")
+                for node in cluster.nodes { _ = try await client.settings(of: node.address) }
+            }
+            try await body(client, cluster)
+        }
+    }
+
+    private static func context(span: UInt64) -> TraceContext {
+        TraceContext(traceHigh: 0xA, traceLow: 0xB, span: span)
+    }
+
+    @Test("a read of several keys is one span, which all of its requests carry")
+    func batch() async throws {
+        try await withOwners { client, cluster in
+            _ = try await client.get(["a", "b", "c"])
+            let traced = cluster.nodes.flatMap(\.requests.all).filter { $0.header.trace != .none }
+            #expect(traced.map(\.header.trace) == Array(repeating: Self.context(span: 1), count: 3))
+            let expected: [String: GrepvineSpanAttribute] = [
+                "db.system.name": .string("grepvine"), "db.namespace": .string("vines"),
+                "db.operation.name": .string("getMany"), "db.operation.batch.size": .integer(3),
+                "server.address": .string(cluster.seeds[0].host),
+                "server.port": .integer(Int(cluster.seeds[0].port)),
+            ]
+            #expect(hooks.spans.all.map(\.attributes) == [expected])
+        }
+    }
+
+    @Test(
+        "direct requests of a sampled span leave the batch and carry its context",
+        arguments: [7, ProtocolVersion.supported.upperBound])
+    func direct(version: UInt16) async throws {
+        try await withOwners(version: version) { client, cluster in
+            try await client.set(FanOutTests.key, "purple", consistency: .all)
+            _ = try await client.get(FanOutTests.key, consistency: .all)
+            for node in cluster.nodes {
+                let traces = node.ownerFrames.all.map(\.header.trace)
+                #expect(traces == [Self.context(span: 1), Self.context(span: 2)])
+                #expect(node.batches.all == [])
+            }
+        }
+    }
+
+    @Test("direct requests of an unsampled span stay batched and carry no context")
+    func unsampled() async throws {
+        try await withOwners { client, cluster in
+            try await RecordingHooks.$traceFlags.withValue("00") {
+                try await client.set(FanOutTests.key, "purple", consistency: .all)
+                _ = try await client.get(FanOutTests.key, consistency: .all)
+            }
+            for node in cluster.nodes {
+                #expect(node.ownerFrames.all.map(\.header.trace) == [.none, .none])
+                #expect(node.batches.all == [1, 1])
+            }
+            #expect(hooks.spans.all.map(\.name) == ["set", "get"])
+        }
+    }
+
+    @Test("the span of a failed or cancelled operation names the error")
+    func failures() async throws {
+        try await withOwners { client, cluster in
+            _ = try? await client.increment("k")
+            cluster.holdData()
+            let read = Task { try await client.get("k") }
+            read.cancel()
+            _ = await read.result
+            #expect(
+                hooks.spans.all.map { $0.attributes["error.type"] }
+                    == [.string("bad-request"), .string("cancelled")])
+        }
+    }
+}
