@@ -37,7 +37,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 	upgrade-test bench bench-client bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
-	jobs-test bench-documents bench-commands clean
+	jobs-test portable-test bench-documents bench-commands clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -66,6 +66,10 @@ test: deps ## run all tests against the optimised build
 	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --skip-build $(TEST_FLAGS)
+
+portable-test: deps ## run the client's tests on poll and a pipe, compiled as strict POSIX
+	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
+	Scripts/portable-test.sh "$(RELEASED)"
 
 lint: ## check source formatting
 	$(SWIFT) format lint --recursive --strict $(FORMATTED)
@@ -108,7 +112,7 @@ jobs-test: release ## check deletion by pattern and import under failures; DOCUM
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/jobs-test.py --documents $(or $(DOCUMENTS),1000000)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/import-test.py --megabytes $(or $(MEGABYTES),1000)
 
-check: lint test sim ## run the CI checks: lint, test and sim
+check: lint test portable-test sim ## run the CI checks: lint, test, portable-test and sim
 
 # The demo uses the debug build, which compiles much faster and is shared with `make quick`.
 demo: deps ## start three nodes, load and search documents, kill one node and add one

@@ -5,7 +5,6 @@ set -euo pipefail
 
 if ! command -v apt-get >/dev/null || ! command -v dpkg-query >/dev/null; then
     echo "not a Debian system: install these packages manually: $*" >&2
-    echo "on macOS: brew install pkg-config zlib msgpack openssl@3 ripgrep redis" >&2
     exit 0
 fi
 

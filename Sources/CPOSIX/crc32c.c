@@ -46,7 +46,7 @@ static uint64_t load64(const unsigned char *bytes) {
     return word;
 }
 
-__attribute__((target("sse4.2"))) static uint32_t crc_hardware(
+__attribute__((target("sse4.2,crc32"))) static uint32_t crc_hardware(
     uint32_t crc, const unsigned char *bytes, size_t count) {
     uint64_t first = crc;
     for (; count >= 3 * LANE; count -= 3 * LANE, bytes += 3 * LANE) {

@@ -66,6 +66,12 @@ final class ServerProcess {
         status = 128 + SIGKILL
     }
 
+    /// Whether a signal such as SIGSTOP has stopped the process.
+    var isStopped: Bool {
+        (try? String(contentsOfFile: "/proc/\(pid)/stat", encoding: .utf8))?.contains(") T ")
+            == true
+    }
+
     /// The resident set size in bytes.
     var residentBytes: Int {
         let text = (try? String(contentsOfFile: "/proc/\(pid)/statm", encoding: .utf8)) ?? ""

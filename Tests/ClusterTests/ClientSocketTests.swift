@@ -1,0 +1,82 @@
+import GrepvineClient
+import GrepvineServer
+import GrepvineTransport
+import Testing
+
+extension ClusterTests {
+    /// Exercises each of the client's system calls against real nodes. `make portable-test` repeats
+    /// this suite on the POSIX-only shim.
+    @Suite("The client's sockets")
+    struct ClientSockets {
+        @Test(
+            "a client reads, writes, searches, cancels and reconnects", arguments: [false, true])
+        func session(usesTLS: Bool) async throws {
+            let directory = try TemporaryDirectory()
+            defer { withExtendedLifetime(directory) {} }
+            let certificates = directory.path + "/tls"
+            if usesTLS { try CertificateDirectory(certificates).create() }
+            let arguments = usesTLS ? ["--tls-dir", certificates, "--tls", "accept"] : []
+            try await ProcessCluster.run(arguments: arguments) { cluster in
+                // A host name is resolved on a thread of its own.
+                let seed = Address(host: "localhost", port: cluster.plans[0].port)
+                var (direct, proxy) = (ClientConfiguration(seeds: [seed]), cluster.proxy(0))
+                if usesTLS {
+                    direct.tls = .client(directory: certificates)
+                    proxy.tls = direct.tls
+                }
+                try await withClient(direct) { client in
+                    try await transfer(client)
+                    try await search(client)
+                }
+                try await withClient(proxy) { client in
+                    try await cancel(client, cluster)
+                    try await cluster.restart(0)
+                    try await eventually("the client reconnects") {
+                        try await client.get("doc/7")?.text == "needle 7"
+                    }
+                }
+            }
+        }
+
+        /// Writes and reads concurrently, including a value that does not fit a socket's buffer.
+        private func transfer(_ client: GrepvineClient) async throws {
+            let large = (0..<6_000_000).map { UInt8(truncatingIfNeeded: $0 &* $0 >> 9) }
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                for number in 0..<100 {
+                    group.addTask {
+                        try await client.set("doc/\(number)", "needle \(number)")
+                        #expect(try await client.get("doc/\(number)")?.text == "needle \(number)")
+                    }
+                }
+                try await group.waitForAll()
+            }
+            try await eventually("the large value is stored") {
+                try await client.set("large", large)
+                let isEqual = try await client.get("large")?.value == large
+                return isEqual
+            }
+            try await client.delete("large")
+        }
+
+        private func search(_ client: GrepvineClient) async throws {
+            try await eventually("every document is found") {
+                var hits = 0
+                for try await case .hit in client.grep(GrepQuery("needle [0-9]+")) { hits += 1 }
+                return hits == 100
+            }
+        }
+
+        /// Cancels a call that waits for a stopped node, and then uses the same connection.
+        private func cancel(_ client: GrepvineClient, _ cluster: ProcessCluster) async throws {
+            #expect(try await client.get("doc/1")?.text == "needle 1")
+            cluster.pause(0)
+            try await eventually("the node has stopped") { try cluster.process(0).isStopped }
+            let call = Task { try await client.get("doc/2") }
+            try await Task.sleep(for: .milliseconds(20))
+            call.cancel()
+            await #expect(throws: CancellationError.self) { try await call.value }
+            cluster.resume(0)
+            #expect(try await client.get("doc/3")?.text == "needle 3")
+        }
+    }
+}
