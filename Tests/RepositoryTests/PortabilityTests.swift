@@ -22,6 +22,9 @@ enum PortabilityCheck {
         time.h unistd.h msgpack.h zlib.h
         """.split(separator: " "))
 
+    /// The words of a condition that selects particular systems.
+    private static let systems: Set<Substring> = ["GREPVINE_LINUX", "GREPVINE_DARWIN", "||"]
+
     private static func isLinuxName(_ word: some StringProtocol) -> Bool {
         linuxNames.contains { word.utf8.starts(with: $0.utf8) }
     }
@@ -55,11 +58,7 @@ enum PortabilityCheck {
             if code.hasPrefix("#el") || code.hasPrefix("#endif") { _ = isSpecific.popLast() }
             if code.hasPrefix("#if") || code.hasPrefix("#el") {
                 let condition = code.split(separator: " ").dropFirst()
-                isSpecific.append(
-                    !condition.isEmpty
-                        && condition.allSatisfy(
-                            ["GREPVINE_LINUX", "GREPVINE_DARWIN", "||"].contains)
-                )
+                isSpecific.append(!condition.isEmpty && systems.isSuperset(of: condition))
             }
             guard !isSpecific.contains(true), let name = unportableName(in: code) else { continue }
             found.append(
