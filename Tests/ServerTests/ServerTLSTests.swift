@@ -58,7 +58,7 @@ final class ServerTLSTests {
         configuration.node.name = "n\(running.count)"
         configuration.tls = .node(directory: directory.path)
         change(&configuration)
-        return try Server(configuration) { _ in }
+        return try Server(configuration, log: LogWriter(node: "test", minimum: .error))
     }
 
     private func start(_ change: (inout ServerConfiguration) -> Void = { _ in }) throws -> Server {
