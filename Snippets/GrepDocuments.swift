@@ -7,26 +7,28 @@ let configuration = GrepvineClientConfiguration(seeds: [
 ])
 
 try await withClient(configuration) { client in
-    var query = GrepQuery("error|warning")
-    query.keyPrefix = Array("logs/".utf8)
-    query.limit = 100
+    let query = GrepQuery("error|warning", keyPrefix: "logs/")
+    for try await hit in client.grep(query).hits {
+        for line in hit.lines {
+            print("\(hit.key):\(line.number):\(line.text)")
+        }
+    }
 
-    do {
-        // Leaving the loop, by `break` or by an error, stops the search on every node.
-        for try await event in client.grep(query) {
+    var paged = GrepQuery("timeout")
+    paged.limit = 100
+    var cursor: String?
+    repeat {
+        for try await event in client.grep(paged, after: cursor) {
             switch event {
-            case .hit(let document):
-                for line in document.lines where line.isMatch {
-                    let text = String(decoding: line.text, as: UTF8.self)
-                    print("\(document.key):\(line.number):\(text)")
-                }
-            case .summary(let summary) where summary.isComplete:
-                print("complete: searched \(summary.documentsSearched) documents")
+            case .hit(let hit): print(hit)
             case .summary(let summary):
-                print("\(summary.missingPartitions) of 1,024 partitions were not searched")
+                if !summary.isComplete { print("warning: \(summary)") }
+                cursor = summary.cursor
             }
         }
-    } catch let failure as GrepvineFailure {
-        print(failure.code, failure.isRetryable)
+    } while cursor != nil
+
+    for try await key in client.keys(withPrefix: "logs/2026-") {
+        print(key)
     }
 }

@@ -11,69 +11,40 @@ extension Client {
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
     ///   - amount: The amount to add; may be negative.
+    ///   - ttl: The time to live of a counter that this call creates, from 1 millisecond to 100
+    ///     years. Later increments do not extend it, so it is the window of a rate limit.
     ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
     /// - Returns: The value after the increment.
-    /// - Throws: `badRequest` if the value is not a 64-bit integer or the result would overflow. If
-    ///   a failure's `isDefinite` is false, the increment may have been applied, and a retry may
-    ///   apply it twice.
+    /// - Throws: `badRequest` if the value is not a 64-bit integer or the result would overflow, or
+    ///   if `ttl` is out of range. If a failure's `isDefinite` is false, the increment may have
+    ///   been applied, and a retry may apply it twice.
     @discardableResult
     public func increment(
-        _ key: some GrepvineKeyConvertible, by amount: Int64 = 1, timeout: Duration? = nil
+        _ key: some GrepvineKeyConvertible, by amount: Int64 = 1,
+        expiringAfter ttl: Duration? = nil,
+        timeout: Duration? = nil
     ) async throws -> Int64 {
-        let (reply, _) = try await execute(AtomicCommand("incrby", "\(amount)"), on: key, timeout)
-        guard case .integer(let sum) = reply else { throw Failure.unexpectedResponse.indefinite }
+        var command = AtomicCommand("incrby", "\(amount)")
+        if let ttl {
+            guard Self.counterLifetimes.contains(ttl) else {
+                throw Failure(
+                    .badRequest,
+                    "the time to live is \(ttl), it must be from 1 millisecond to 100 years;"
+                        + " nothing was sent")
+            }
+            command = .increment(
+                by: Array("\(amount)".utf8),
+                creatingWithMilliseconds: Array("\(ttl.wholeMilliseconds)".utf8))
+        }
+        let reply = try await execute(command, on: key, timeout).reply
+        guard case .integer(let sum) = ttl == nil ? reply : try reply.lastOfBatch() else {
+            throw Failure.unexpectedResponse.indefinite
+        }
         return sum
     }
 
-    /// Atomically replaces the value of a key with the result of a closure, using compare-and-set.
-    ///
-    /// If another client writes the key between the read and the write, the update is retried.
-    /// `transform` may therefore run several times, and only its last result is written. The delay
-    /// between attempts is random and grows exponentially. The key keeps its TTL and content type.
-    /// A majority of the key's owners must be reachable.
-    ///
-    ///     try await client.update("visitors") { entry in
-    ///         Array(((entry?.text ?? "") + "Ada\n").utf8)
-    ///     }
-    ///
-    /// - Parameters:
-    ///   - key: The key, 1 to 65,535 bytes.
-    ///   - maxAttempts: The maximum number of compare-and-set attempts.
-    ///   - timeout: The time limit for each read and each write, or nil for the configuration's
-    ///     `timeout`.
-    ///   - transform: Receives the current entry, or nil if the key does not exist. Returns the new
-    ///     value, or nil to delete the key.
-    /// - Throws: The error thrown by `transform`, or a `GrepvineFailure`: `conflict` if every
-    ///   attempt lost to a concurrent write. If a failure's `isDefinite` is false, the update may
-    ///   have been applied.
-    public func update(
-        _ key: some GrepvineKeyConvertible, maxAttempts: Int = 100, timeout: Duration? = nil,
-        _ transform: (GrepvineEntry?) throws -> [UInt8]?
-    ) async throws {
-        for attempt in 0..<maxAttempts {
-            if attempt > 0 { try await backOff(attempt) }
-            let entry = try await get(key, consistency: .quorum, timeout: timeout)
-            let value = try transform(entry)
-            let setCommand = value.map {
-                AtomicCommand([
-                    Array("set".utf8), $0, Array("KEEPTTL".utf8), Array("KEEPTYPE".utf8),
-                ])
-            }
-            let (reply, _) = try await execute(
-                AtomicCommand(
-                    batching: [setCommand ?? AtomicCommand("del")],
-                    if: entry.map { .hasVersion($0.version) } ?? .isAbsent),
-                on: key, timeout)
-            if case .array(let replies) = reply, case .error(let text) = replies.first {
-                throw Failure(.badRequest, text)
-            }
-            if reply != .null { return }
-        }
-        throw Failure(
-            .conflict,
-            "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
-                + " was written")
-    }
+    /// The lifetimes that no node rejects. After a rejection the counter would never expire.
+    private static let counterLifetimes = Duration.milliseconds(1) ... .seconds(100 * 31_557_600)
 
     /// Acquires a lease (a distributed lock with a TTL), runs `body`, and releases the lease.
     ///

@@ -23,14 +23,39 @@ extension Client {
         consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws -> Value? {
+        try await entry(key, as: type, consistency: consistency, timeout: timeout)?.value
+    }
+
+    /// Reads a key and decodes its value as JSON, and also returns its version and expiry.
+    ///
+    /// The parameters and failures are those of `get(_:as:consistency:timeout:)`.
+    public func entry<Value: Decodable>(
+        _ key: some GrepvineKeyConvertible, as type: Value.Type,
+        consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+    ) async throws -> GrepvineDecodedEntry<Value>? {
         let key = key.grepvineKey
         guard let entry = try await get(key, consistency: consistency, timeout: timeout)
         else { return nil }
-        do {
-            return try configuration.jsonDecoder().decode(type, from: Data(entry.value))
-        } catch {
-            throw Failure(.badValue, "cannot decode the value of \(key) as \(type): \(error)")
-        }
+        return GrepvineDecodedEntry(
+            value: try decodeJSON(entry.value, of: key, as: type), version: entry.version,
+            expiry: entry.expiry)
+    }
+
+    /// Reads several keys concurrently and decodes their values as JSON.
+    ///
+    /// The other parameters are those of `get(_:consistency:timeout:)`.
+    ///
+    /// - Returns: The values by key. Missing and expired keys are omitted.
+    /// - Throws: `badValue` if any value cannot be decoded, or the first failure of any read.
+    public func get<Value: Decodable>(
+        _ keys: some Sequence<some GrepvineKeyConvertible>, as type: Value.Type,
+        consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+    ) async throws -> [GrepvineKey: Value] {
+        let entries = try await get(keys, consistency: consistency, timeout: timeout)
+        return Dictionary(
+            uniqueKeysWithValues: try entries.map { key, entry in
+                (key, try decodeJSON(entry.value, of: key, as: type))
+            })
     }
 
     /// Encodes a value as JSON and writes it with content type `json`.
@@ -48,17 +73,100 @@ extension Client {
         consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
-        let bytes: [UInt8]
-        do {
-            bytes = Array(try configuration.jsonEncoder().encode(value))
-        } catch {
-            throw Failure(.badValue, "cannot encode \(Swift.type(of: value)) as JSON: \(error)")
+        try await set(
+            key, try encodeJSON(value), contentType: .json, expiration: expiration,
+            consistency: consistency, retrying: version, timeout: timeout)
+    }
+
+    /// Encodes a value as JSON and atomically writes it if the key meets a condition.
+    ///
+    /// The other parameters are those of `set(_:_:if:contentType:expiration:timeout:)`.
+    ///
+    /// - Returns: The version of the new value, or nil if the condition did not hold.
+    /// - Throws: `badValue` if the value cannot be encoded, or any failure of a conditional write.
+    public func set(
+        _ key: some GrepvineKeyConvertible, json value: some Encodable,
+        if condition: GrepvineCondition, expiration: GrepvineExpiration = .never,
+        timeout: Duration? = nil
+    ) async throws -> GrepvineVersion? {
+        try await set(
+            key, try encodeJSON(value), if: condition, contentType: .json, expiration: expiration,
+            timeout: timeout)
+    }
+
+    /// Encodes several values as JSON and writes them concurrently.
+    ///
+    /// The other parameters are those of `set(_:contentType:expiration:consistency:timeout:)`.
+    ///
+    /// - Returns: A receipt or a failure for each key.
+    /// - Throws: `badValue`, before anything is sent, if any value cannot be encoded.
+    public func set(
+        json values: [some GrepvineKeyConvertible & Hashable: some Encodable],
+        expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
+    ) async throws -> GrepvineBatchResult {
+        try await set(
+            try values.mapValues { try encodeJSON($0) }, contentType: .json, expiration: expiration,
+            consistency: consistency, timeout: timeout)
+    }
+
+    /// Atomically replaces a JSON value with the result of a closure, using compare-and-set.
+    ///
+    /// `transform` receives the decoded value, or nil if the key does not exist, and returns the
+    /// new value, or nil to delete the key. It may run several times. The new value has the content
+    /// type `json`. The other parameters are those of
+    /// `update(_:contentType:expiration:maxAttempts:timeout:_:)`.
+    ///
+    /// - Returns: The version of the new value or of the deletion.
+    /// - Throws: The error thrown by `transform`, `badValue` if a value cannot be decoded or
+    ///   encoded, or any failure of an update.
+    @discardableResult
+    public func update<Value: Codable>(
+        _ key: some GrepvineKeyConvertible, as type: Value.Type,
+        expiration: GrepvineExpiration = .keep, maxAttempts: Int = 100, timeout: Duration? = nil,
+        _ transform: (Value?) throws -> Value?
+    ) async throws -> GrepvineVersion {
+        let key = key.grepvineKey
+        return try await update(
+            key, contentType: .json, expiration: expiration, maxAttempts: maxAttempts,
+            timeout: timeout
+        ) { entry in
+            let old = try entry.map { try decodeJSON($0.value, of: key, as: type) }
+            return try transform(old).map { try encodeJSON($0) }
         }
-        return try await set(
-            key, bytes, contentType: .json, expiration: expiration, consistency: consistency,
-            retrying: version, timeout: timeout)
+    }
+
+    func encodeJSON(_ value: some Encodable) throws(Failure) -> [UInt8] {
+        do {
+            return Array(try configuration.jsonEncoder().encode(value))
+        } catch {
+            throw Failure(.badValue, "cannot encode \(type(of: value)) as JSON: \(error)")
+        }
+    }
+
+    func decodeJSON<Value: Decodable>(
+        _ bytes: [UInt8], of key: Key, as type: Value.Type
+    ) throws(Failure) -> Value {
+        do {
+            return try configuration.jsonDecoder().decode(type, from: Data(bytes))
+        } catch {
+            throw Failure(.badValue, "cannot decode the value of \(key) as \(type): \(error)")
+        }
     }
 }
+
+/// A value that was decoded from JSON, with its version and expiry.
+public struct GrepvineDecodedEntry<Value> {
+    /// The decoded value.
+    public var value: Value
+    /// The version of the write that produced the value, for a conditional write.
+    public var version: GrepvineVersion
+    /// The time at which the key expires, or nil if it does not expire.
+    public var expiry: GrepvineTime?
+}
+
+extension GrepvineDecodedEntry: Sendable where Value: Sendable {}
+extension GrepvineDecodedEntry: Equatable where Value: Equatable {}
 
 extension ClientConfiguration {
     /// Creates the default JSON encoder, which sorts object keys and encodes dates as numbers. It

@@ -31,75 +31,13 @@ extension Client {
         return try await reassembled(entry, of: key, consistency, timeout)
     }
 
-    /// Reads several keys concurrently. Each key is read independently, so the result is not a
-    /// snapshot. Reads beyond `maxInFlight` wait for capacity until the timeout.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys to read. Duplicates are read once.
-    ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
-    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`.
-    ///     Reassembling a chunked collection can take additional time.
-    /// - Returns: The entries by key. Missing and expired keys are omitted.
-    /// - Throws: The first failure of any read; see `get(_:consistency:atLeast:timeout:)`.
-    public func get(
-        _ keys: some Sequence<GrepvineKey>, consistency: GrepvineConsistency? = nil,
-        timeout: Duration? = nil
-    ) async throws -> [GrepvineKey: GrepvineEntry] {
-        let timeLimit = timeout ?? configuration.timeout
-        let deadline = SystemClock.instant() + timeLimit
-        // Use at most a quarter of `maxInFlight`, to leave capacity for other calls.
-        let maxConcurrent = max(1, configuration.maxInFlight / 4)
-        var entries: [Key: Entry] = [:]
-        var calls: [(key: Key, typedRequest: TypedRequest<Entry?>, call: PendingCall)] = []
-        var unsent = Array(Set(keys))[...]
-        // The window halves when the client or a node is overloaded, and grows with each reply.
-        var window = maxConcurrent
-        defer { for (_, _, call) in calls { cancel(call) } }
-        while !unsent.isEmpty || !calls.isEmpty {
-            let isSending = !unsent.isEmpty && calls.count < window
-            let key = isSending ? unsent.removeFirst() : calls[0].key
-            do {
-                if isSending {
-                    try validate(key)
-                    let remaining = max(.zero, deadline - SystemClock.instant())
-                    let typedRequest = TypedRequest.entry(
-                        of: key, consistency ?? configuration.readConsistency)
-                    let call = try await submitOnceStarted(
-                        typedRequest.request, to: .owner(Partition(of: key)), remaining)
-                    calls.append((key, typedRequest, call))
-                } else {
-                    let (_, typedRequest, call) = calls.removeFirst()
-                    entries[key] = try typedRequest.output(
-                        in: try await awaitReply(to: call).response())
-                    window = min(window + 1, maxConcurrent)
-                }
-            } catch let failure as Failure where failure.code == .overloaded {
-                guard SystemClock.instant() < deadline else { throw failure }
-                unsent.append(key)
-                window = max(1, window / 2)
-                if calls.isEmpty { try await backOff(3) }
-            }
-        }
-        for (key, entry) in entries where entry.contentType.isChunked {
-            entries[key] = try await reassembled(entry, of: key, consistency, timeout)
-        }
-        return entries
-    }
-
-    /// Reads several keys that are given as strings, like `get` with a sequence of `GrepvineKey`.
-    public func get(
-        _ keys: some Sequence<some StringProtocol>, consistency: GrepvineConsistency? = nil,
-        timeout: Duration? = nil
-    ) async throws -> [GrepvineKey: GrepvineEntry] {
-        try await get(keys.map { Key($0) }, consistency: consistency, timeout: timeout)
-    }
-
     /// Writes a value and replaces any existing one, like Redis's `SET`.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
-    ///   - value: The value, at most the node's `max-value-size` bytes.
-    ///   - contentType: The format of the value, stored with it for readers and tools.
+    ///   - value: A string or bytes, at most the node's `max-value-size` bytes.
+    ///   - contentType: The format of the value, stored with it for readers and tools. Nil means
+    ///     `text` for a string and `bytes` otherwise.
     ///   - expiration: `.never`, `.keep` to retain the current expiry, `.at` a time, or `.after` a
     ///     duration measured on the cluster's clock.
     ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
@@ -113,32 +51,18 @@ extension Client {
     ///   `isDefinite` is false, the write may have been applied; pass the failure's `version`, if
     ///   it has one, as `retrying`.
     @discardableResult
-    public func set(
-        _ key: some GrepvineKeyConvertible, _ value: [UInt8],
-        contentType: GrepvineContentType = .bytes,
+    public func set<Value: GrepvineValueConvertible>(
+        _ key: some GrepvineKeyConvertible, _ value: Value,
+        contentType: GrepvineContentType? = nil,
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         retrying version: GrepvineVersion? = nil, timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
         let key = try validate(key)
         let level = consistency ?? configuration.writeConsistency
+        let type = contentType ?? Value.grepvineContentType
         return try await write(
-            .set(key, value: value, contentType, expiration, level, retrying: version), key,
+            .set(key, value: value.grepvineBytes, type, expiration, level, retrying: version), key,
             timeout)
-    }
-
-    /// Writes a string as UTF-8 with content type `text`.
-    ///
-    /// The other parameters, the result and the failures are those of
-    /// `set(_:_:contentType:expiration:consistency:retrying:timeout:)`.
-    @discardableResult
-    public func set(
-        _ key: some GrepvineKeyConvertible, _ text: String, expiration: GrepvineExpiration = .never,
-        consistency: GrepvineConsistency? = nil, retrying version: GrepvineVersion? = nil,
-        timeout: Duration? = nil
-    ) async throws -> GrepvineWriteReceipt {
-        try await set(
-            key, Array(text.utf8), contentType: .text, expiration: expiration,
-            consistency: consistency, retrying: version, timeout: timeout)
     }
 
     /// Deletes a key, like Redis's `DEL`.

@@ -1,5 +1,6 @@
 public import GrepvineDistCore
 import GrepvineTransport
+import Synchronization
 
 /// A client for a Grepvine cluster.
 ///
@@ -67,6 +68,9 @@ public final class GrepvineClient: Sendable {
         lifecycle.stop()
         _ = await lifecycle.wait()
     }
+
+    /// The topology that the client last received; nil before the first, and with a proxy.
+    var knownTopology: Topology? { (try? lifecycle.dispatcher())?.sharedTopology.withLock { $0 } }
 
     private func beginRun() throws(Failure) {
         guard lifecycle.beginRun() else {

@@ -65,7 +65,7 @@ public struct GrepvineClientConfiguration: Sendable {
     /// second.
     public var maxBackoff = Duration.seconds(1)
     /// The maximum number of calls in flight per node, and of calls waiting for the topology.
-    /// Further calls fail with `overloaded`, except that a `get` of several keys waits. Must be at
+    /// Further calls fail with `overloaded`, except that calls for several keys wait. Must be at
     /// least 1; defaults to 1,024.
     public var maxInFlight = 1024
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
@@ -84,10 +84,10 @@ public struct GrepvineClientConfiguration: Sendable {
     /// disable it.
     package var hedgesReads = true
 
-    /// Creates the encoder for `GrepvineClient.set(_:json:)`, once per call. Replace it to change
+    /// Creates the encoder for `Codable` values, once per value. Replace it to change
     /// the date or key encoding strategy. The default sorts object keys.
     public var jsonEncoder = Self.defaultJSONEncoder
-    /// Creates the decoder for `GrepvineClient.get(_:as:)`, once per call.
+    /// Creates the decoder for `Codable` values, once per value.
     public var jsonDecoder: @Sendable () -> JSONDecoder = { JSONDecoder() }
 
     /// Creates a configuration that discovers the cluster through `seeds` and sends requests

@@ -17,7 +17,7 @@ import GrepvineTransport
 public final class GrepvineSession: @unchecked Sendable {
     // Sendable: `seen` is guarded by the lock.
 
-    private let client: Client
+    let client: Client
     private let lock = Lock()
     private var seen: SessionVersions
 
@@ -61,8 +61,8 @@ public final class GrepvineSession: @unchecked Sendable {
     /// is not recorded, even if it may have been applied.
     @discardableResult
     public func set(
-        _ key: some GrepvineKeyConvertible, _ value: [UInt8],
-        contentType: GrepvineContentType = .bytes,
+        _ key: some GrepvineKeyConvertible, _ value: some GrepvineValueConvertible,
+        contentType: GrepvineContentType? = nil,
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
@@ -73,16 +73,29 @@ public final class GrepvineSession: @unchecked Sendable {
         return receipt
     }
 
-    /// Writes a string as UTF-8 with content type `text`, and records its version in the session.
+    /// Reads a key like `get(_:timeout:)`, and decodes its value as JSON.
     ///
-    /// The parameters, result and failures are those of `GrepvineClient.set`.
+    /// - Returns: The decoded value, or nil if the key does not exist or has expired.
+    /// - Throws: `badValue` if the value cannot be decoded as `type`, or any failure of a read.
+    public func get<Value: Decodable>(
+        _ key: some GrepvineKeyConvertible, as type: Value.Type, timeout: Duration? = nil
+    ) async throws -> Value? {
+        guard let entry = try await get(key, timeout: timeout) else { return nil }
+        return try client.decodeJSON(entry.value, of: key.grepvineKey, as: type)
+    }
+
+    /// Writes a value as JSON and records its version in the session.
+    ///
+    /// - Returns: A receipt with the version of the write and the number of acknowledgements.
+    /// - Throws: `badValue` if the value cannot be encoded, or any failure of a write.
     @discardableResult
     public func set(
-        _ key: some GrepvineKeyConvertible, _ text: String, expiration: GrepvineExpiration = .never,
-        consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
+        _ key: some GrepvineKeyConvertible, json value: some Encodable,
+        expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
+        timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
         try await set(
-            key, Array(text.utf8), contentType: .text, expiration: expiration,
+            key, try client.encodeJSON(value), contentType: .json, expiration: expiration,
             consistency: consistency, timeout: timeout)
     }
 
@@ -131,7 +144,13 @@ public final class GrepvineSession: @unchecked Sendable {
         lock.withLock { seen.recordWithoutEvicting(hit.version, of: hit.key) }
     }
 
-    private func record(_ version: Version, of key: some GrepvineKeyConvertible) {
+    /// Adds a write that was made outside the session, such as a conditional write, an update or a
+    /// batch. Later reads and greps of the session return this version or a newer one.
+    ///
+    /// - Parameters:
+    ///   - version: The version that the write returned.
+    ///   - key: The key that was written.
+    public func record(_ version: GrepvineVersion, of key: some GrepvineKeyConvertible) {
         guard version > .zero else { return }
         lock.withLock { seen.record(version, of: key.grepvineKey) }
     }

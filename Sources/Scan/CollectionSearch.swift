@@ -179,12 +179,12 @@ extension DocumentHit.Line {
     ) {
         self.init(number: number, offset: offset, text: element, isMatch: isMatch, matches: matches)
         guard element.contains(10) else { return }
-        text = []
+        bytes = []
         var next = 0
         let lines = element.split(separator: 10, omittingEmptySubsequences: false)
         for (shift, line) in lines.enumerated() {
-            if shift > 0 { text += #"\n"#.utf8 }
-            text += line
+            if shift > 0 { bytes += #"\n"#.utf8 }
+            bytes += line
             while next < matches.count, matches[next].lowerBound <= line.endIndex {
                 let match = matches[next]
                 self.matches[next] = match.lowerBound + shift..<match.upperBound + shift

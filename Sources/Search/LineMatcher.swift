@@ -259,6 +259,6 @@ extension LineMatcher {
             UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
         return unsafe BinaryDetectionCutoff(
             of: offset, in: bytes, context: context,
-            visited: collector.takeLines().map { $0.offset + $0.text.count + 1 })
+            visited: collector.takeLines().map { $0.offset + $0.bytes.count + 1 })
     }
 }

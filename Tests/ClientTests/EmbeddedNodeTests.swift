@@ -75,7 +75,7 @@ struct EmbeddedNodeTests {
                 let entries = try await client.get(keys + keys)
                 #expect(entries.count == 60)
                 #expect(entries.allSatisfy { $0.value.text == "\($0.key)" })
-                let none = try await client.get([])
+                let none = try await client.get([Key]())
                 #expect(none.isEmpty)
                 let empty = await thrown { try await client.get(["key-1", ""]) }
                 #expect(empty?.code == .badRequest)

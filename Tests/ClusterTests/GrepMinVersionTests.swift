@@ -49,7 +49,7 @@ extension ClusterTests {
             for try await event in stream {
                 switch event {
                 case .hit(let hit):
-                    lines += hit.lines.map { String(decoding: $0.text, as: UTF8.self) }
+                    lines += hit.lines.map(\.text)
                 case .summary(let summary): try #require(summary.isComplete)
                 }
             }

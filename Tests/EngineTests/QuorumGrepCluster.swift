@@ -14,7 +14,7 @@ struct QuorumGrepCluster {
         var keys: [Key] { hits.map(\.key) }
         var isComplete: Bool { summary?.isComplete ?? false }
         var lines: [String] {
-            hits.flatMap(\.lines).map { String(decoding: $0.text, as: UTF8.self) }
+            hits.flatMap(\.lines).map { String(decoding: $0.bytes, as: UTF8.self) }
         }
     }
 

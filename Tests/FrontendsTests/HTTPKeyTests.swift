@@ -172,7 +172,7 @@ struct HTTPKeyTests {
         let lines = matcher.search(bytes.span.bytes, key: "k", version: .zero)?.lines ?? []
         for line in lines {
             let one = http.get("/v1/keys/k?lines=\(line.number)")
-            #expect(one.body.map { Array($0.utf8) } == line.text + (line.hasLineFeed ? [10] : []))
+            #expect(one.body.map { Array($0.utf8) } == line.bytes + (line.hasLineFeed ? [10] : []))
             let rest = http.get("/v1/keys/k?lines=\(line.number)-")
             #expect(rest.body.map { Array($0.utf8) } == Array(bytes[line.offset...]))
             #expect(

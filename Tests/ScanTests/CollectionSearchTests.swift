@@ -78,7 +78,7 @@ struct CollectionSearchTests {
     private static func lines(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [String] {
         let found = try hits(query, fixture)
         #expect(try found == hits(query, fixture, withIndex: false))
-        return found.flatMap(\.lines).map { String(decoding: $0.text, as: UTF8.self) }
+        return found.flatMap(\.lines).map { String(decoding: $0.bytes, as: UTF8.self) }
     }
 
     @Test(
@@ -125,7 +125,7 @@ struct CollectionSearchTests {
             #expect(try Self.lines(GrepQuery(pattern), fixture) == [])
         }
         let line = try #require(Self.hits(GrepQuery("ValueError"), fixture).first?.lines.first)
-        #expect(line.matches.map { Array(line.text[$0]) } == [Array("ValueError".utf8)])
+        #expect(line.matches.map { Array(line.bytes[$0]) } == [Array("ValueError".utf8)])
     }
 
     @Test("a JSON path selects the elements to search", arguments: types, [0, 100])

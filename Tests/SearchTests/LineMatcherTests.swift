@@ -17,7 +17,7 @@ struct LineMatcherTests {
 
     private func shape(_ hit: DocumentHit?) -> [String] {
         (hit?.lines ?? []).map { line in
-            let text = String(decoding: line.text, as: UTF8.self)
+            let text = String(decoding: line.bytes, as: UTF8.self)
             return "\(line.isMatch ? "+" : "-")\(line.number)@\(line.offset) \(text)"
         }
     }

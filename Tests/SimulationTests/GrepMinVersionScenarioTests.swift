@@ -39,7 +39,7 @@ struct GrepMinVersionScenarioTests {
 
     private static func text(_ grep: ClientCall.Grep) -> String {
         grep.hits.map { hit in
-            "\(hit.key):" + hit.lines.map { String(decoding: $0.text, as: UTF8.self) }.joined()
+            "\(hit.key):" + hit.lines.map { String(decoding: $0.bytes, as: UTF8.self) }.joined()
         }.joined(separator: " ")
     }
 

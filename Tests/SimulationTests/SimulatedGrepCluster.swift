@@ -107,7 +107,7 @@ final class SimulatedGrepCluster {
         guard case .grep(let grep) = simulator.calls[number].purpose else { return [] }
         return grep.hits.flatMap { hit in
             hit.lines.filter(\.isMatch).map {
-                "\(hit.key):\($0.number):\(String(decoding: $0.text, as: UTF8.self))"
+                "\(hit.key):\($0.number):\(String(decoding: $0.bytes, as: UTF8.self))"
             }
         }.sorted()
     }

@@ -26,6 +26,8 @@ final class ClientEventLoop: @unchecked Sendable {
     let submissions: Mailbox<PendingCall>
     let cancellations: Mailbox<PendingCall>
     let resolutions: Mailbox<DNSResolution>
+    /// A copy of `topology` for callers, which group their batches by owner.
+    let sharedTopology = Mutex<Topology?>(nil)
     private let stopping = Atomic(false)
 
     // Accessed only by the dispatcher thread.

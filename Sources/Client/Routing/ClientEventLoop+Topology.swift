@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import Synchronization
 
 /// Topology refresh. At most one request is in flight, and all calls that need its result wait for
 /// it.
@@ -99,6 +100,7 @@ extension ClientEventLoop {
         }
         topology = fetched
         instruments?.adopted(fetched)
+        sharedTopology.withLock { $0 = fetched }
         // Eviction may have been enabled since the handshakes.
         if fetched.settings.values["eviction"] == "s3fifo" {
             for link in links.values { link.keepsAllInMemory = false }

@@ -10,8 +10,8 @@ package enum HitLineCodec {
     /// Returns the encoded size of `lines`, in bytes.
     package static func size(of lines: [DocumentHit.Line]) -> Int {
         lines.reduce(0) { sum, line in
-            let numbers = [line.number, line.offset, line.text.count, line.matches.count << 2]
-            var (size, end) = (line.text.count + numbers.reduce(0) { $0 + Self.size(of: $1) }, 0)
+            let numbers = [line.number, line.offset, line.bytes.count, line.matches.count << 2]
+            var (size, end) = (line.bytes.count + numbers.reduce(0) { $0 + Self.size(of: $1) }, 0)
             for match in line.matches {
                 size += Self.size(of: match.lowerBound - end) + Self.size(of: match.count)
                 end = match.upperBound
@@ -27,7 +27,7 @@ package enum HitLineCodec {
     package static func encode(_ lines: [DocumentHit.Line]) -> [UInt8] {
         var block: [UInt8] = []
         for line in lines {
-            unsafe line.text.withUnsafeBytes {
+            unsafe line.bytes.withUnsafeBytes {
                 unsafe append(
                     number: line.number, offset: line.offset, text: $0, isMatch: line.isMatch,
                     matches: line.matches, hasLineFeed: line.hasLineFeed, to: &block)

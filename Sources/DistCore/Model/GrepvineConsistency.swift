@@ -26,7 +26,7 @@ public enum GrepvineConsistency: String, Sendable, CaseIterable {
     /// Returns the number of replies that this level requires from n replicas: 1 for `one` (0 if n
     /// is 0), ⌊n/2⌋ + 1 for `quorum` and n for `all`. For `localQuorum` it is ⌊n/2⌋ + 1 too, where
     /// n counts the replicas in the zone.
-    public func repliesNeeded(of owners: Int) -> Int {
+    package func repliesNeeded(of owners: Int) -> Int {
         switch self {
         case .one: min(1, owners)
         case .localQuorum, .quorum: owners / 2 + 1

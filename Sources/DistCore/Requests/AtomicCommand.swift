@@ -72,6 +72,22 @@ extension AtomicCommand {
         self.init(arguments)
     }
 
+    /// Returns a batch that increments a counter, and sets an expiry only if it creates the key.
+    /// The increment cannot fail on a new counter, so a failed increment changes nothing. Both
+    /// arguments are decimal numbers.
+    package static func increment(
+        by amount: [UInt8], creatingWithMilliseconds ttl: [UInt8]
+    ) -> AtomicCommand {
+        let create = AtomicCommand(AtomicCommand("set", "0", "NX", "PX").arguments + [ttl])
+        return AtomicCommand(batching: [create, AtomicCommand([Array("incrby".utf8), amount])])
+    }
+
+    /// Whether this is a batch made by `increment(by:creatingWithMilliseconds:)`.
+    package var isIncrementWithExpiry: Bool {
+        arguments.count == 11
+            && self == .increment(by: arguments[10], creatingWithMilliseconds: arguments[7])
+    }
+
     /// Whether this is a batch with the condition `meets`.
     package var hasPrecondition: Bool {
         arguments.count > 1 && arguments[1].first == VersionPrecondition.marker

@@ -7,10 +7,10 @@ public struct GrepHit: Hashable, Sendable {
         /// The byte offset of the start of the line in the document.
         public var offset: Int
         /// The bytes of the line, without its line feed.
-        public var text: [UInt8]
+        public var bytes: [UInt8]
         /// True for a line that the query selected, false for a context line.
         public var isMatch: Bool
-        /// The byte ranges in `text` that match the pattern, ascending and non-overlapping. Empty
+        /// The byte ranges in `bytes` that match the pattern, ascending and non-overlapping. Empty
         /// for context lines, except in an inverted search, where the context lines are the ones
         /// that match.
         public var matches: [Range<Int>]
@@ -18,13 +18,13 @@ public struct GrepHit: Hashable, Sendable {
         public var hasLineFeed: Bool
 
         /// Creates a line.
-        public init(
+        package init(
             number: Int, offset: Int, text: [UInt8], isMatch: Bool, matches: [Range<Int>] = [],
             hasLineFeed: Bool = true
         ) {
             self.number = number
             self.offset = offset
-            self.text = text
+            bytes = text
             self.isMatch = isMatch
             self.matches = matches
             self.hasLineFeed = hasLineFeed
@@ -48,7 +48,7 @@ public struct GrepHit: Hashable, Sendable {
     public var binaryOffset: Int?
 
     /// Creates a hit.
-    public init(
+    package init(
         key: GrepvineKey, version: GrepvineVersion, matchingLines: Int, matches: Int = 0,
         lines: [Line] = [],
         binaryOffset: Int? = nil

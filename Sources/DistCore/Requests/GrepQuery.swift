@@ -219,7 +219,7 @@ public struct GrepSummary: Hashable, Sendable {
         case stale = 4
 
         /// A stable, machine-readable name, equal to the name of the case.
-        public var name: String {
+        package var name: String {
             switch self {
             case .unreachable: "unreachable"
             case .deadline: "deadline"
@@ -240,11 +240,11 @@ public struct GrepSummary: Hashable, Sendable {
     /// The reasons that the results are incomplete; empty if they are complete.
     public var reasons: Set<IncompleteReason> = []
     /// The names of `reasons`, in the order of `IncompleteReason.allCases`.
-    public var reasonNames: [String] {
+    package var reasonNames: [String] {
         IncompleteReason.allCases.filter(reasons.contains).map(\.name)
     }
     /// Whether the query timed out before the search finished.
-    public var deadlinePassed: Bool { reasons.contains(.deadline) }
+    package var deadlinePassed: Bool { reasons.contains(.deadline) }
     /// Whether the page was cut short by `GrepQuery.limit` or `GrepQuery.maxReplyBytes`, so that
     /// more hits exist.
     public var limitReached = false
@@ -262,5 +262,5 @@ public struct GrepSummary: Hashable, Sendable {
     package var nodeStats: [NodeSearchStats] = []
 
     /// Creates the summary of a complete search of no documents.
-    public init() {}
+    package init() {}
 }

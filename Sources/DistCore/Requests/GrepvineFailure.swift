@@ -21,9 +21,9 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
         /// The node is still starting or has no topology yet.
         public static let notReady = Code(rawValue: "not-ready")
         /// The node does not hold a replica of the key's partition. See `epoch`.
-        public static let notOwner = Code(rawValue: "not-owner")
+        package static let notOwner = Code(rawValue: "not-owner")
         /// The caller is not authorised to make this request.
-        public static let unauthorized = Code(rawValue: "unauthorized")
+        package static let unauthorized = Code(rawValue: "unauthorized")
         /// The credentials are missing, wrong, expired or revoked.
         public static let unauthenticated = Code(rawValue: "unauthenticated")
         /// The user may not run the command or access the key.
@@ -50,7 +50,8 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
         public static let dataLoss = Code(rawValue: "data-loss")
         /// The connection closed before the reply arrived.
         public static let disconnected = Code(rawValue: "disconnected")
-        /// The request was cancelled before it completed.
+        /// The client was shut down before the request completed. A call whose task is cancelled
+        /// throws `CancellationError` instead.
         public static let cancelled = Code(rawValue: "cancelled")
         /// The node does not know the grep stream, for example because it has ended.
         public static let unknownStream = Code(rawValue: "unknown-stream")
@@ -66,12 +67,18 @@ public struct GrepvineFailure: Error, Hashable, Sendable {
     /// Nil if the node that assigned the version did not reply.
     public var version: GrepvineVersion?
     /// The topology epoch of the node that rejected the request because it does not own the key.
-    public var epoch: UInt64?
+    package var epoch: UInt64?
 
     /// Creates a failure. By default it is definite, meaning that the request was not applied.
     public init(
+        _ code: Code, _ message: String, isDefinite: Bool = true, version: GrepvineVersion? = nil
+    ) {
+        self.init(code, message, isDefinite: isDefinite, version: version, epoch: nil)
+    }
+
+    package init(
         _ code: Code, _ message: String, isDefinite: Bool = true, version: GrepvineVersion? = nil,
-        epoch: UInt64? = nil
+        epoch: UInt64?
     ) {
         self.code = code
         self.message = message

@@ -158,7 +158,7 @@ public struct GrepvineEntry: Hashable, Sendable {
     public var mayBeStale: Bool
 
     /// Creates an entry.
-    public init(
+    package init(
         value: [UInt8], contentType: GrepvineContentType, version: GrepvineVersion,
         expiry: GrepvineTime?,
         mayBeStale: Bool
@@ -185,7 +185,7 @@ public struct GrepvineWriteReceipt: Hashable, Sendable {
     public var existed: Bool
 
     /// Creates a receipt.
-    public init(version: GrepvineVersion, acks: Int, owners: Int, existed: Bool = true) {
+    package init(version: GrepvineVersion, acks: Int, owners: Int, existed: Bool = true) {
         self.version = version
         self.acks = acks
         self.owners = owners
@@ -232,17 +232,17 @@ public struct GrepvineMember: Hashable, Sendable {
     /// The member's state in the failure detector.
     public var liveness: Liveness
     /// The SWIM incarnation number, which the member increments to refute a suspicion.
-    public var incarnation: UInt64
+    package var incarnation: UInt64
     /// A number that increases with every start of the member, usually its start time in
     /// milliseconds since the Unix epoch.
-    public var bootEpoch: UInt64
+    package var bootEpoch: UInt64
     /// The number of partitions, out of 1,024, of which the member holds a replica.
     public var ownedPartitions: Int
     /// The number of owned partitions that the member is still recovering after data loss. Those
     /// replicas do not count towards quorums.
     public var recoveringPartitions: Int
     /// The number of nodes that report failing to reach the member; 0 unless it is `suspect`.
-    public var accusers = 0
+    package var accusers = 0
     /// The smoothed round-trip time of gossip pings to the member, with microsecond resolution; nil
     /// before the first measurement.
     public var roundTripTime: Duration?
@@ -251,7 +251,7 @@ public struct GrepvineMember: Hashable, Sendable {
     public var requestLatency: Duration?
     /// Whether the reporting node routes requests to other replicas where possible, because too
     /// many requests to this member got no reply.
-    public var isAvoided = false
+    package var isAvoided = false
     /// How far the member's wall clock is ahead of cluster time (negative if behind), with
     /// millisecond resolution; nil if there is no recent reading.
     public var clockOffset: Duration?

@@ -15,7 +15,7 @@ public struct GrepvineVersion: Hashable, Sendable {
     }
 
     /// The version of an absent key, which is lower than the version of any write.
-    public static let zero = GrepvineVersion(clock: HybridTimestamp(rawValue: 0), origin: 0)
+    package static let zero = GrepvineVersion(clock: HybridTimestamp(rawValue: 0), origin: 0)
 
     /// An upper bound on all versions with a timestamp up to `clock`. No record has this version.
     package static func upperBound(_ clock: HybridTimestamp) -> Version {

@@ -235,8 +235,8 @@ extension DocumentHit {
             } else if lines[0].matches.count > 1 {
                 lines[0].matches.removeLast(lines[0].matches.count / 2)
             } else {
-                let length = lines[0].text.count / 2
-                lines[0].text.removeSubrange(length...)
+                let length = lines[0].bytes.count / 2
+                lines[0].bytes.removeSubrange(length...)
                 lines[0].matches.removeAll { $0.upperBound > length }
             }
             matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }

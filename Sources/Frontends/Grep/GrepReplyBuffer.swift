@@ -52,7 +52,7 @@ final class GrepReplyBuffer {
         var remaining = capacity - perLine
         var count = 0
         for line in hit.lines {
-            remaining -= line.text.count + perLine
+            remaining -= line.bytes.count + perLine
             guard remaining >= 0 else { break }
             if line.isMatch { count += 1 }
         }

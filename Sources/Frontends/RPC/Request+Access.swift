@@ -77,8 +77,10 @@ extension AtomicCommand {
         case CollectionUpload.commandName:
             let rule = CommandRule("restore", [.keyspace, .write, .slow, .dangerous])
             return Operation(rule, key, .write)
+        case "together" where isIncrementWithExpiry:
+            return AtomicCommand("incrby").operation(on: key)
         case "together":
-            // `update` sends a condition and one command, which its length precedes.
+            // A conditional write has a condition and one command, which its length precedes.
             guard arguments.count > 3, arguments[2].elementsEqual("\(arguments.count - 3)".utf8)
             else { return nil }
             if arguments[3].elementsEqual("set".utf8) { return Operation(.set, key, .readWrite) }

@@ -214,7 +214,7 @@ extension Simulator {
         for (key, read) in grep.reads.sorted(by: { $0.key < $1.key }) {
             let entry = hits[key].map { hit in
                 Entry(
-                    value: hit.lines.flatMap { $0.text + ($0.hasLineFeed ? [10] : []) },
+                    value: hit.lines.flatMap { $0.bytes + ($0.hasLineFeed ? [10] : []) },
                     contentType: .text, version: hit.version, expiry: nil, mayBeStale: true)
             }
             checker.checkRead(read, found: entry, at: wall)
@@ -227,7 +227,7 @@ extension Simulator {
     func checkOrigin(of hits: [DocumentHit], _ call: Int) {
         for hit in hits where !CoordinationWorkloads.owns(hit.key) && !RedisWorkload.owns(hit.key) {
             for line in hit.lines where line.number == 1 {
-                if !checker.wasWritten(line.text, of: hit.key) {
+                if !checker.wasWritten(line.bytes, of: hit.key) {
                     violations.append(
                         "grep \(call): found a value that was never written to \(hit.key)")
                 }

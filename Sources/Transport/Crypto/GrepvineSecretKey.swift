@@ -5,7 +5,7 @@ package import GrepvineDistCore
 /// key ID, never the key bytes.
 public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
     /// The size of a key in bytes: 32.
-    public static let size = 32
+    package static let size = 32
 
     package let bytes: [UInt8]
     package let id: KeyID
@@ -54,6 +54,11 @@ public struct GrepvineSecretKey: Hashable, Sendable, CustomStringConvertible {
         guard characters.last == UInt8(ascii: "=") else { return [] }
         return Base64.decoded(characters.dropLast()) ?? []
     }
+}
+
+extension GrepvineSecretKey: CustomReflectable {
+    /// A mirror without children, which keeps the key out of `dump`.
+    public var customMirror: Mirror { Mirror(self, children: []) }
 }
 
 /// The short name of `GrepvineSecretKey` within the package.

@@ -82,7 +82,8 @@ struct BulkKeyDeleter {
     /// Set once no node is reachable; no further deletes are started.
     private(set) var abortError: CommandError?
 
-    private static let maxInFlight = 64
+    /// The number of keys that share one timeout.
+    private static let batchSize = 256
     private static let maxListedFailures = 20
 
     init(_ cluster: ClientFactory, level: Consistency?, version: Version?) {
@@ -92,29 +93,26 @@ struct BulkKeyDeleter {
     }
 
     mutating func run(_ keys: [Key], _ client: Client) async {
-        let (level, version) = (level, version)
         // A key that is given twice is deleted once.
         var waiting = Set(keys).sorted()[...]
-        await withTaskGroup(of: (Key, Result<Bool, Failure>).self) { group in
-            var inFlight = 0
-            while true {
-                while inFlight < Self.maxInFlight, abortError == nil, let key = waiting.popFirst() {
-                    inFlight += 1
-                    group.addTask {
-                        do {
-                            let receipt = try await client.delete(
-                                key, consistency: level, retrying: version)
-                            return (key, .success(receipt.existed))
-                        } catch {
-                            return (key, .failure(Failure(callError: error)))
-                        }
-                    }
-                }
-                guard let (key, result) = await group.next() else { return }
-                inFlight -= 1
-                record(key, result)
+        while !waiting.isEmpty, abortError == nil {
+            let batch = waiting.prefix(Self.batchSize)
+            waiting.removeFirst(batch.count)
+            do {
+                try await delete(batch, client)
+            } catch {
+                for key in batch { record(key, .failure(Failure(callError: error))) }
             }
         }
+    }
+
+    private mutating func delete(_ keys: ArraySlice<Key>, _ client: Client) async throws {
+        if let version, let key = keys.first {
+            let receipt = try await client.delete(key, consistency: level, retrying: version)
+            return record(key, .success(receipt.existed))
+        }
+        let outcomes = try await client.delete(keys, consistency: level)
+        for key in keys { if let result = outcomes[key] { record(key, result.map(\.existed)) } }
     }
 
     private mutating func record(_ key: Key, _ result: Result<Bool, Failure>) {

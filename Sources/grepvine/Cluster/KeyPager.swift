@@ -1,48 +1,18 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Lists the cluster's keys in order, one page at a time.
-struct KeyPager {
-    private static let pageSize = 50_000
-
-    private var query: GrepQuery
-    private(set) var isFinished = false
-    /// The partitions that could not be searched for at least one page of keys, and the reasons.
-    private(set) var gaps = GrepSummary()
-
+extension KeyPager {
     /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
     init(
         _ values: ResolvedSettings, fromAllOwners: Bool = false,
         consistency: GrepQuery.Consistency = .one
     ) throws(CommandError) {
-        query = .listingKeys(withPrefix: values.rawValue("prefix")?.bytes ?? [])
+        var query = GrepQuery.listingKeys(withPrefix: values.rawValue("prefix")?.bytes ?? [])
         query.consistency = consistency
         query.options.searchesAllOwners = fromAllOwners
         query.filter.globs = values.texts("glob")
-        query.limit = Self.pageSize
         try GrepCommandOptions.check(query.filter)
-    }
-
-    /// Fetches the next page. It is empty at the end, or if all of its keys have been deleted
-    /// meanwhile.
-    mutating func next(_ client: Client) async throws(Failure) -> [Key] {
-        try await Failure.catching { try await fetch(client) }
-    }
-
-    private mutating func fetch(_ client: Client) async throws -> [Key] {
-        var keys: [Key] = []
-        isFinished = true
-        for try await event in client.grep(query) {
-            switch event {
-            case .hit(let hit): keys.append(hit.key)
-            case .summary(let summary):
-                gaps.missing = Set(gaps.missing + summary.missing).sorted()
-                gaps.reasons.formUnion(summary.reasons)
-                query.cursor = summary.cursor
-                isFinished = !summary.limitReached || summary.cursor == nil
-            }
-        }
-        return keys
+        self.init(query)
     }
 
     /// Returns the exit code, with warnings if the listing is incomplete.

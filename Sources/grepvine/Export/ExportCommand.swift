@@ -103,7 +103,7 @@ private struct ExportRun {
         )
         return try await policy.run { () throws(Failure) in
             pages = before
-            return try await pages.next(client)
+            return try await Failure.catching { try await pages.next(client) }
         }
     }
 

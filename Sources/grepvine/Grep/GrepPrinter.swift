@@ -142,13 +142,13 @@ extension DocumentHit {
     /// The hit without its lines that contain a NUL byte. If one of them matches, the hit has the
     /// offset of that byte instead.
     fileprivate var withoutBinaryLines: DocumentHit {
-        guard lines.contains(where: { memchr($0.text, 0, $0.text.count) != nil }) else {
+        guard lines.contains(where: { memchr($0.bytes, 0, $0.bytes.count) != nil }) else {
             return self
         }
         var hit = self
-        hit.lines.removeAll { $0.text.contains(0) }
+        hit.lines.removeAll { $0.bytes.contains(0) }
         for line in lines where line.isMatch && hit.binaryOffset == nil {
-            hit.binaryOffset = line.text.firstIndex(of: 0).map { line.offset + $0 }
+            hit.binaryOffset = line.bytes.firstIndex(of: 0).map { line.offset + $0 }
         }
         return hit
     }

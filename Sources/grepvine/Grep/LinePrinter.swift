@@ -16,14 +16,14 @@ struct LinePrinter {
     func print(_ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]) {
         guard style.showsMatches, !line.matches.isEmpty else {
             printPrefix(line, key, line.offset, column: nil, to: &bytes)
-            return printText(line.bytes, line, [], to: &bytes)
+            return printText(line.terminatedBytes, line, [], to: &bytes)
         }
         if style.onlyMatching {
             for match in line.matches {
                 printPrefix(
                     line, key, line.offset + match.lowerBound, column: match.lowerBound,
                     to: &bytes)
-                let text = line.text[match]
+                let text = line.bytes[match]
                 printText(text, line, [text.startIndex..<text.endIndex], to: &bytes)
             }
         } else if style.perMatch {
@@ -31,12 +31,12 @@ struct LinePrinter {
                 printPrefix(
                     line, key, line.offset + match.lowerBound, column: match.lowerBound,
                     to: &bytes)
-                printText(line.bytes, line, [match], to: &bytes)
+                printText(line.terminatedBytes, line, [match], to: &bytes)
             }
         } else {
             let column = line.matches.first?.lowerBound
             printPrefix(line, key, line.offset, column: column, to: &bytes)
-            printText(line.bytes, line, line.matches, to: &bytes)
+            printText(line.terminatedBytes, line, line.matches, to: &bytes)
         }
     }
 
@@ -161,7 +161,7 @@ extension LinePrinter {
 
 extension DocumentHit.Line {
     /// The line's text, including its line feed if it has one.
-    var bytes: ArraySlice<UInt8> { hasLineFeed ? (text + [.lineFeed])[...] : text[...] }
+    var terminatedBytes: ArraySlice<UInt8> { (hasLineFeed ? bytes + [.lineFeed] : bytes)[...] }
 }
 
 /// Truncates UTF-8 text at grapheme cluster boundaries.

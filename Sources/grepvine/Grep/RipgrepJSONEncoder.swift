@@ -61,13 +61,13 @@ struct RipgrepJSONEncoder {
         _ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]
     ) {
         Self.appendRecord(line.isMatch ? "match" : "context", key, to: &bytes) { json in
-            json.member("lines", data: Array(line.bytes))
+            json.member("lines", data: Array(line.terminatedBytes))
             json.member("line_number", line.number)
             json.member("absolute_offset", line.offset)
             json.array("submatches") { json in
                 for match in line.matches {
                     json.object { json in
-                        json.member("match", data: Array(line.text[match]))
+                        json.member("match", data: Array(line.bytes[match]))
                         json.member("start", match.lowerBound)
                         json.member("end", match.upperBound)
                     }

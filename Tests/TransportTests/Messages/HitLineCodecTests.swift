@@ -57,7 +57,7 @@ struct HitLineCodecTests {
             let bytes = (0..<count).map { _ in UInt8.random(in: 0...limit, using: &generator) }
             guard let lines = Self.lines(bytes) else { continue }
             #expect(HitLineCodec.encode(lines) == bytes)
-            for line in lines { for match in line.matches { _ = line.text[match] } }
+            for line in lines { for match in line.matches { _ = line.bytes[match] } }
         }
         // A billion matches, a text of 2^62 bytes, a 64-bit line number, and an overlong varint.
         for bytes in [

@@ -63,6 +63,20 @@ public struct GrepStream: AsyncSequence, Sendable {
                 session: session))
     }
 
+    /// The hits without the summary. If the results are incomplete, iteration throws `unavailable`,
+    /// `timedOut`, `overloaded`, `stale` or `tooLarge` after the last hit. Reaching the query's
+    /// `limit` is not an error.
+    public var hits: some AsyncSequence<GrepHit, any Error> & Sendable {
+        compactMap { event throws -> GrepHit? in
+            switch event {
+            case .hit(let hit): return hit
+            case .summary(let summary):
+                try summary.checkComplete()
+                return nil
+            }
+        }
+    }
+
     /// An iterator over one execution of the query. Discarding it stops the search.
     public struct Iterator: AsyncIteratorProtocol {
         private let execution: GrepExecution

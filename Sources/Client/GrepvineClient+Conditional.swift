@@ -1,0 +1,194 @@
+public import GrepvineDistCore
+
+/// A precondition of a write on the current value of its key.
+public enum GrepvineCondition: Hashable, Sendable {
+    /// The key does not exist or has expired, like Redis's `NX`.
+    case absent
+    /// The key has a value, like Redis's `XX`.
+    case present
+    /// The key has a value with this version, taken from an entry or an earlier write.
+    case version(GrepvineVersion)
+}
+
+/// Conditional writes and compare-and-set updates. A majority of the key's owners decides each of
+/// them by Paxos, so no write can come between the check and the change (rule C1).
+extension Client {
+    /// Atomically writes a value if the key meets a condition.
+    ///
+    /// A majority of the key's owners must be reachable. A write that changes neither the value,
+    /// the content type nor the expiry may leave the version unchanged.
+    ///
+    ///     let isFirst = try await client.set("order:7", "paid", if: .absent) != nil
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - value: A string or bytes, at most the node's `max-value-size` bytes.
+    ///   - condition: The state in which the key must be.
+    ///   - contentType: `bytes`, `text` or `json`. Nil means `text` for a string and `bytes`
+    ///     otherwise.
+    ///   - expiration: The expiry of the new value.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The version of the new value, or nil if the condition did not hold and nothing
+    ///   was written.
+    /// - Throws: The same failures as an unconditional write, or `notEnabled` if the node runs a
+    ///   release without conditional writes. If `isDefinite` is false, the value may have been
+    ///   written; read the key to find out, because a retry would then return nil.
+    public func set<Value: GrepvineValueConvertible>(
+        _ key: some GrepvineKeyConvertible, _ value: Value, if condition: GrepvineCondition,
+        contentType: GrepvineContentType? = nil, expiration: GrepvineExpiration = .never,
+        timeout: Duration? = nil
+    ) async throws -> GrepvineVersion? {
+        let command = try AtomicCommand.set(
+            value.grepvineBytes, contentType ?? Value.grepvineContentType, expiration)
+        return try await write(command, to: key.grepvineKey, if: condition.exact, timeout)
+    }
+
+    /// Atomically deletes a key if it meets a condition.
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - condition: The state in which the key must be, usually a version.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The version of the deletion, or nil if the condition did not hold and nothing was
+    ///   deleted.
+    /// - Throws: The same failures as `set(_:_:if:contentType:expiration:timeout:)`.
+    public func delete(
+        _ key: some GrepvineKeyConvertible, if condition: GrepvineCondition,
+        timeout: Duration? = nil
+    ) async throws -> GrepvineVersion? {
+        try await write(AtomicCommand("del"), to: key.grepvineKey, if: condition.exact, timeout)
+    }
+
+    /// Atomically replaces the value of a key with the result of a closure, using compare-and-set.
+    ///
+    /// If another client writes the key between the read and the write, the update is retried.
+    /// `transform` may therefore run several times, and only its last result is written. The delay
+    /// between attempts is random and grows exponentially. A majority of the key's owners must be
+    /// reachable.
+    ///
+    ///     try await client.update("visitors") { entry in
+    ///         Array(((entry?.text ?? "") + "Ada\n").utf8)
+    ///     }
+    ///
+    /// - Parameters:
+    ///   - key: The key, 1 to 65,535 bytes.
+    ///   - contentType: `bytes`, `text` or `json`. Nil keeps the type of an existing string, and
+    ///     means `bytes` otherwise.
+    ///   - expiration: The expiry of the new value. By default the key keeps its expiry.
+    ///   - maxAttempts: The maximum number of compare-and-set attempts, at least 1.
+    ///   - timeout: The time limit for each read and each write, or nil for the configuration's
+    ///     `timeout`.
+    ///   - transform: Receives the current entry, or nil if the key does not exist. Returns the new
+    ///     value, or nil to delete the key.
+    /// - Returns: The version of the new value or of the deletion.
+    /// - Throws: The error thrown by `transform`, or a `GrepvineFailure`: `conflict` if every
+    ///   attempt lost to a concurrent write. If a failure's `isDefinite` is false, the update may
+    ///   have been applied.
+    @discardableResult
+    public func update(
+        _ key: some GrepvineKeyConvertible, contentType: GrepvineContentType? = nil,
+        expiration: GrepvineExpiration = .keep, maxAttempts: Int = 100, timeout: Duration? = nil,
+        _ transform: (GrepvineEntry?) throws -> [UInt8]?
+    ) async throws -> GrepvineVersion {
+        guard maxAttempts >= 1 else {
+            throw Failure(
+                .badRequest, "maxAttempts is \(maxAttempts), the minimum is 1; nothing was sent")
+        }
+        for attempt in 0..<maxAttempts {
+            if attempt > 0 { try await backOff(attempt) }
+            let entry = try await get(key, consistency: .quorum, timeout: timeout)
+            let type = contentType == entry?.contentType ? nil : contentType
+            let command =
+                try transform(entry).map { try AtomicCommand.set($0, type, expiration) }
+                ?? AtomicCommand("del")
+            if let version = try await write(command, to: key.grepvineKey, over: entry, timeout) {
+                return version
+            }
+        }
+        throw Failure(
+            .conflict,
+            "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
+                + " was written")
+    }
+
+    /// Runs `command` if the key has not changed since `entry` was read.
+    private func write(
+        _ command: AtomicCommand, to key: Key, over entry: Entry?, _ timeout: Duration?
+    ) async throws -> Version? {
+        let condition = entry.map { GrepvineCondition.version($0.version) } ?? .absent
+        do {
+            return try await write(command, to: key, if: condition.exact, timeout)
+        } catch let failure as Failure where failure.code == .notEnabled {
+            // Protocol version 7 has only the conditions of WATCH. The version in its reply may
+            // belong to a later command of the same Paxos round.
+            return try await write(
+                command, to: key, if: entry.map { .hasVersion($0.version) } ?? .isAbsent, timeout)
+        }
+    }
+
+    /// Runs `command` if the condition holds. Returns the version that it left, or else nil.
+    private func write(
+        _ command: AtomicCommand, to key: Key, if condition: AtomicCommand.Condition,
+        _ timeout: Duration?
+    ) async throws -> Version? {
+        do {
+            let (reply, version) = try await execute(
+                AtomicCommand(batching: [command], if: condition), on: key, timeout)
+            if reply == .null { return nil }
+            try reply.lastOfBatch()
+            return version
+        } catch let failure as Failure where failure.message == "ERR syntax error" {
+            throw Failure(
+                .notEnabled,
+                "the key's owner runs an older release, which does not know this conditional write;"
+                    + " upgrade all members; nothing was written")
+        }
+    }
+}
+
+extension GrepvineCondition {
+    /// The form of the condition whose reply has the version of exactly the value that was written.
+    fileprivate var exact: AtomicCommand.Condition {
+        switch self {
+        case .absent: .meets(VersionPrecondition(excluded: .any))
+        case .present: .meets(VersionPrecondition(required: .any))
+        case .version(let version): .meets(VersionPrecondition(required: .versions([version])))
+        }
+    }
+}
+
+extension AtomicCommand {
+    /// Returns the SET command for a value. A nil type keeps that of the existing string.
+    fileprivate static func set(
+        _ value: [UInt8], _ type: ContentType?, _ expiration: Expiration
+    ) throws(Failure) -> AtomicCommand {
+        if let type, ![.bytes, .text, .json].contains(type) {
+            throw Failure(
+                .badRequest,
+                "the content type is \(type), it must be bytes, text or json; nothing was sent")
+        }
+        var options = type.map { ["CONTENTTYPE", "\($0.rawValue)"] } ?? ["KEEPTYPE"]
+        // SET rejects times that are not positive, whereas a plain write stores an expired value.
+        switch expiration {
+        case .never: break
+        case .keep: options += ["KEEPTTL"]
+        case .at(let time): options += ["PXAT", "\(max(1, time.milliseconds))"]
+        case .after(let time) where time.wholeMilliseconds < 1: options += ["PXAT", "1"]
+        case .after(let time): options += ["PX", "\(min(time.wholeMilliseconds, .max / 2))"]
+        }
+        return AtomicCommand([Array("set".utf8), value] + options.map { Array($0.utf8) })
+    }
+}
+
+extension CommandReply {
+    /// Returns the reply to the last command of a batch. Throws if that command failed.
+    @discardableResult
+    func lastOfBatch() throws(Failure) -> CommandReply {
+        guard case .array(let replies) = self, let last = replies.last else {
+            throw .unexpectedResponse.indefinite
+        }
+        guard case .error(let text) = last else { return last }
+        let isTooLarge = text.split(whereSeparator: "()".contains).contains("max-value-size")
+        throw Failure(isTooLarge ? .tooLarge : .badRequest, text)
+    }
+}

@@ -1,0 +1,63 @@
+public import GrepvineDistCore
+
+extension Client {
+    /// Lists the keys that begin with a prefix, in the order of their bytes.
+    ///
+    /// The keys are fetched in pages as iteration needs them, so the listing is not a snapshot. It
+    /// has each key at most once, and only keys that the client's user may read.
+    ///
+    ///     for try await key in client.keys(withPrefix: "users:") { print(key) }
+    ///
+    /// - Parameters:
+    ///   - prefix: The first bytes of the keys. The default lists all keys.
+    ///   - consistency: The replicas to read. With `quorum`, the listing reflects all writes that
+    ///     were acknowledged at that level before it began. `one` is faster.
+    ///   - timeout: The time limit for each page, or nil for the configuration's `grepTimeout`.
+    /// - Returns: The keys. If a partition cannot be listed, iteration throws a failure such as
+    ///   `unavailable` or `timedOut` instead of omitting its keys.
+    public func keys(
+        withPrefix prefix: some GrepvineKeyConvertible = "",
+        consistency: GrepQuery.Consistency = .quorum, timeout: Duration? = nil
+    ) -> some AsyncSequence<GrepvineKey, any Error> & Sendable {
+        KeyStream(self, prefix.grepvineKey, consistency, timeout) { $0 }
+    }
+}
+
+/// A sequence with one element for each key of a complete listing.
+struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
+    private let client: Client
+    private let timeout: Duration?
+    private let element: @Sendable (Key) throws(GrepvineFailure) -> Element
+    /// The remaining pages; nil after the last one or an error.
+    private var pager: KeyPager?
+    private var page: ArraySlice<Key> = []
+
+    init(
+        _ client: Client, _ prefix: Key, _ consistency: GrepQuery.Consistency, _ timeout: Duration?,
+        element: @escaping @Sendable (Key) throws(GrepvineFailure) -> Element
+    ) {
+        var query = GrepQuery.listingKeys(withPrefix: prefix.bytes)
+        query.consistency = consistency
+        query.maxReplyBytes = 16 << 20
+        (self.client, self.timeout, self.element) = (client, timeout, element)
+        pager = KeyPager(query)
+    }
+
+    func makeAsyncIterator() -> Self { self }
+
+    mutating func next(isolation actor: isolated (any Actor)?) async throws -> Element? {
+        do {
+            while page.isEmpty {
+                guard var pager, !pager.isFinished else { return nil }
+                page = try await pager.next(client, timeout: timeout)[...]
+                try pager.gaps.checkComplete()
+                self.pager = pager
+            }
+            try Task.checkCancellation()
+            return try element(page.removeFirst())
+        } catch {
+            (pager, page) = (nil, [])
+            throw error
+        }
+    }
+}
