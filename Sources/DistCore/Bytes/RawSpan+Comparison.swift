@@ -14,6 +14,19 @@ extension RawSpan {
         return length
     }
 
+    /// Returns whether both spans are equal. It is meant for keys, which are mostly short.
+    @inline(__always)
+    func hasSameBytes(as other: RawSpan) -> Bool {
+        guard byteCount == other.byteCount else { return false }
+        guard byteCount >= 8 else { return commonPrefixLength(with: other) == byteCount }
+        var offset = 0
+        while offset < byteCount - 8 {
+            guard loadUInt64(offset) == other.loadUInt64(offset) else { return false }
+            offset += 8
+        }
+        return loadUInt64(byteCount - 8) == other.loadUInt64(byteCount - 8)
+    }
+
     /// Returns the number of trailing bytes that are equal in both spans.
     func commonSuffixLength(with other: RawSpan) -> Int {
         let (limit, size) = (min(byteCount, other.byteCount), Self.blockSize)

@@ -18,3 +18,16 @@ public struct GrepvineNearCacheStatistics: Hashable, Sendable {
 
     package init() {}
 }
+
+extension GrepvineNearCacheStatistics {
+    /// Adds the figures of another part of the same cache.
+    package mutating func add(_ other: GrepvineNearCacheStatistics) {
+        hits += other.hits
+        misses += other.misses
+        unconfirmedMisses += other.unconfirmedMisses
+        invalidations += other.invalidations
+        evictions += other.evictions
+        entries += other.entries
+        bytes += other.bytes
+    }
+}
