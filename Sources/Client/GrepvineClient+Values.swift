@@ -6,6 +6,9 @@ import GrepvineTransport
 extension Client {
     /// Reads the value of a key, like Redis's `GET`.
     ///
+    /// If the client has a near cache, a read that names no consistency level goes through it; see
+    /// <doc:NearCache>.
+    ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
     ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
@@ -24,9 +27,10 @@ extension Client {
         atLeast: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws -> GrepvineEntry? {
+        if let cached = try cachedEntry(of: key, consistency, atLeast: atLeast) { return cached }
         let key = try validate(key)
         let entry = try await send(
-            .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast),
+            readRequest(for: key, consistency, atLeast: atLeast),
             of: .owner(Partition(of: key)), timeout: timeout)
         return try await reassembled(entry, of: key, consistency, timeout)
     }

@@ -25,6 +25,7 @@ import Synchronization
 public final class GrepvineClient: Sendable {
     /// The configuration that the client was created with.
     public let configuration: GrepvineClientConfiguration
+    let nearCache: SharedNearCache?
     private let lifecycle = ClientLifecycle()
     /// The client's side of its hooks; nil if the configuration has none.
     let instruments: ClientInstruments?
@@ -34,6 +35,7 @@ public final class GrepvineClient: Sendable {
     public init(_ configuration: GrepvineClientConfiguration) {
         self.configuration = configuration
         instruments = ClientInstruments(configuration)
+        nearCache = configuration.nearCache.map(SharedNearCache.init)
     }
 
     deinit { lifecycle.stop() }
@@ -43,7 +45,9 @@ public final class GrepvineClient: Sendable {
     /// - Throws: `badConfiguration` if a setting is invalid, `alreadyRunning` if the client was
     ///   already started, `notRunning` if it was shut down, or `unavailable` if its thread or event
     ///   loop cannot be created.
-    public func start() throws(GrepvineFailure) { try lifecycle.start(configuration, instruments) }
+    public func start() throws(GrepvineFailure) {
+        try lifecycle.start(configuration, instruments, nearCache)
+    }
 
     /// Runs the client until the task is cancelled or `shutdown()` is called. Calls `start()` first
     /// if necessary.

@@ -29,7 +29,7 @@ public final class GrepvineSession: @unchecked Sendable {
     /// Reads a key at level ONE, requiring at least the version that the session last saw.
     ///
     /// Once `hasUntrackedKeys` is true, keys that the session does not track are read at QUORUM
-    /// instead.
+    /// instead. If the client has a near cache, the other keys are read through it.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
@@ -41,16 +41,15 @@ public final class GrepvineSession: @unchecked Sendable {
         async throws
         -> GrepvineEntry?
     {
-        let minVersion = lock.withLock { seen.minVersion(of: key.grepvineKey) }
-        var level = Consistency.one
-        var atLeast: Version?
-        switch minVersion {
-        case .none: break
-        case .version(let version): atLeast = version
-        case .unknown: level = .quorum
+        let key = key.grepvineKey
+        let entry: Entry?
+        switch lock.withLock({ seen.minVersion(of: key) }) {
+        case .none:
+            entry = try await client.getFromCacheOrOneOwner(key, atLeast: nil, timeout: timeout)
+        case .version(let version):
+            entry = try await client.getFromCacheOrOneOwner(key, atLeast: version, timeout: timeout)
+        case .unknown: entry = try await client.get(key, consistency: .quorum, timeout: timeout)
         }
-        let entry = try await client.get(
-            key, consistency: level, atLeast: atLeast, timeout: timeout)
         if let entry { record(entry.version, of: key) }
         return entry
     }

@@ -164,6 +164,14 @@ public struct NodeConfiguration: Sendable {
         case nodeWideHistory
         /// An old owner keeps the records of a partition that has moved away.
         case keptPartitions
+        /// Invalidations are lost without a gap in the sequence numbers (violates N1).
+        case lostInvalidations
+        /// A near cache takes its keys as current when a batch arrives (violates N1).
+        case confirmationsOnArrival
+        /// A near cache keeps a key that its own client has written (violates N1).
+        case cachedOwnWrites
+        /// Every batch of invalidations drops all keys, so unchanged keys do not stay cached.
+        case needlessInvalidations
     }
 
     /// Selects the peers to which message bodies above about 1 KiB are sent compressed.

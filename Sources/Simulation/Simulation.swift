@@ -89,6 +89,7 @@ extension Simulator {
         }
         beginClients()
         beginRedisClients()
+        beginNearCaches()
         if let script = plan.topologyScript {
             runScript(script)
         } else {
@@ -102,7 +103,7 @@ extension Simulator {
         run(until: now + 3 * Self.second)
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
-        runFinalReads()
+        withCalmNearCaches(runFinalReads)
         checkChunks()
         checkRedisHistory()
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
@@ -113,6 +114,7 @@ extension Simulator {
         if plan.topologyScript != nil { count("run with topology changes") }
         if plan.hasRedisClients { count("run with Redis clients") }
         if plan.hasDirectClients { count("run with direct clients") }
+        if plan.hasNearCaches { count("run with near caches") }
         if plan.fullMemory != nil { count("run with full memory") }
         if !plan.allowsFastPath { count("run without fast path") }
     }

@@ -110,6 +110,7 @@ extension Client {
         _ items: [BatchWindow<Output>.Item], stopsAtFailure: Bool = false, timeout: Duration?
     ) async throws -> [BatchWindow<Output>.Outcome] {
         try Task.checkCancellation()
+        guard !items.isEmpty else { return [] }
         let start = SystemClock.instant()
         let groups = groupedByOwner(items)
         let windows = groups.map {

@@ -17,11 +17,15 @@ extension Client {
         _ keys: some Sequence<some GrepvineKeyConvertible>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws -> [GrepvineKey: GrepvineEntry] {
-        let level = consistency ?? configuration.readConsistency
-        let requests = Set(keys.map(\.grepvineKey)).map {
-            (key: $0, request: TypedRequest.entry(of: $0, level))
-        }
         var entries: [Key: Entry] = [:]
+        var requests: [BatchWindow<Entry?>.Item] = []
+        for key in Set(keys.map(\.grepvineKey)) {
+            if let cached = try cachedEntry(of: key, consistency) {
+                entries[key] = cached
+            } else {
+                requests.append((key, readRequest(for: key, consistency)))
+            }
+        }
         for (key, result) in try await send(requests, stopsAtFailure: true, timeout: timeout) {
             guard let entry = try result.get() else { continue }
             entries[key] =

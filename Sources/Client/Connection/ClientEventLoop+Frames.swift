@@ -70,6 +70,7 @@ extension ClientEventLoop {
         case (.ready, .response):
             let response = unsafe try Response(decoding: body)
             recordClusterTime(header.clock)
+            track(response, to: header.requestID, on: link)
             matchResponse(response, to: header.requestID, on: link)
             observe(header.clock)
             refreshIfStale(epoch: header.epoch, at: link.address)

@@ -151,6 +151,7 @@ extension ClientEventLoop {
     func close(_ link: NodeLink) {
         instruments?.closing(link)
         closeSocket(link)
+        endTracking(on: link)
         linksByToken[link.token] = nil
         link.state = .idle
         link.node = nil

@@ -22,6 +22,7 @@ final class ClientEventLoop: @unchecked Sendable {
 
     let configuration: ClientConfiguration
     let routesDirectly: Bool
+    let nearCache: SharedNearCache?
     let wakeup: Wakeup
     let submissions: Mailbox<PendingCall>
     let cancellations: Mailbox<PendingCall>
@@ -83,8 +84,12 @@ final class ClientEventLoop: @unchecked Sendable {
     /// The calls waiting for the topology refresh.
     var topologyWaiters: [PendingCall] = []
 
-    init(_ configuration: ClientConfiguration, tls: ClientTLS? = nil) throws(SocketError) {
+    init(
+        _ configuration: ClientConfiguration, tls: ClientTLS? = nil,
+        nearCache: SharedNearCache? = nil
+    ) throws(SocketError) {
         self.tls = tls
+        self.nearCache = nearCache
         self.configuration = configuration
         if case .direct = configuration.routing {
             routesDirectly = true
@@ -192,6 +197,7 @@ final class ClientEventLoop: @unchecked Sendable {
             if call.deadline <= now { expire(call) } else { wake(at: call.deadline) }
         }
         sweepFanOuts()
+        rerouteSlowCacheMisses()
         if !topologyWaiters.isEmpty { startRefresh(first: nil) }
         closeOutsideLinks()
         for link in links.values.sorted(by: { $0.address < $1.address }) {

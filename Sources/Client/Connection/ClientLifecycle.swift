@@ -26,17 +26,18 @@ final class ClientLifecycle: @unchecked Sendable {
         }
     }
 
-    func start(_ configuration: ClientConfiguration, _ instruments: ClientInstruments?)
-        throws(Failure)
-    {
+    func start(
+        _ configuration: ClientConfiguration, _ instruments: ClientInstruments?,
+        _ nearCache: SharedNearCache?
+    ) throws(Failure) {
         if let reason = configuration.validationError { throw Failure(.badConfiguration, reason) }
         let tls = try configuration.tls.map(ClientTLS.init)
         let dispatcher: ClientEventLoop
         let reporter: HookReporter?
         do throws(SocketError) {
-            dispatcher = try ClientEventLoop(configuration, tls: tls)
+            dispatcher = try ClientEventLoop(configuration, tls: tls, nearCache: nearCache)
             dispatcher.instruments = instruments
-            reporter = try instruments?.makeReporter { nil }
+            reporter = try instruments?.makeReporter { nearCache?.statistics }
         } catch {
             throw Failure(.unavailable, "cannot start the client: \(error)")
         }

@@ -76,6 +76,8 @@ final class NodeLink {
     var abandonedGreps: Set<UInt64> = []
     /// The grep streams that are open on this connection.
     var openGreps: Set<UInt64> = []
+    /// The near cache's requests; nil until a tracked read is sent on this connection.
+    var tracking: LinkTracking?
     /// The number of calls that have timed out since the node last sent anything.
     var consecutiveTimeouts = 0
 

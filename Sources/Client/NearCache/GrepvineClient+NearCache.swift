@@ -1,8 +1,41 @@
 public import GrepvineDistCore
 
+/// Reads through the near cache.
 extension Client {
     /// The counters and the size of the near cache, or nil if the configuration has none.
-    public var nearCacheStatistics: GrepvineNearCacheStatistics? {
-        configuration.nearCache.map { _ in GrepvineNearCacheStatistics() }
+    public var nearCacheStatistics: GrepvineNearCacheStatistics? { nearCache?.statistics }
+
+    /// Returns the cached result of a read, which is `.some(nil)` for an absent key, or nil if the
+    /// read must go to the cluster.
+    @inline(__always)
+    func cachedEntry(
+        of key: some GrepvineKeyConvertible, _ consistency: Consistency?, atLeast: Version? = nil
+    ) throws -> Entry?? {
+        guard let nearCache, consistency == nil else { return nil }
+        try Task.checkCancellation()
+        return nearCache.lookup(key, atLeast: atLeast)
+    }
+
+    /// Returns the request for a read that `cachedEntry` has not answered.
+    func readRequest(
+        for key: Key, _ consistency: Consistency?, atLeast: Version? = nil
+    ) -> TypedRequest<Entry?> {
+        guard let nearCache, consistency == nil, nearCache.covers(key) else {
+            return .entry(of: key, consistency ?? configuration.readConsistency, atLeast: atLeast)
+        }
+        return .trackedEntry(of: key, atLeast: atLeast)
+    }
+
+    /// Reads a key for a session: through the near cache if it covers the key and a quorum is
+    /// available, and otherwise from one owner.
+    func getFromCacheOrOneOwner(
+        _ key: Key, atLeast: Version?, timeout: Duration?
+    ) async throws -> Entry? {
+        if nearCache?.covers(key) == true {
+            do {
+                return try await get(key, atLeast: atLeast, timeout: timeout)
+            } catch let failure as Failure where failure.code == .unavailable {}
+        }
+        return try await get(key, consistency: .one, atLeast: atLeast, timeout: timeout)
     }
 }

@@ -5,7 +5,7 @@
 public struct GrepvineNearCacheConfiguration: Hashable, Sendable {
     /// The memory limit in bytes, at least 64 KiB. Keys, values and a fixed overhead for each key
     /// count, also for keys that are cached as absent. A key and its value are cached only if they
-    /// take at most a sixteenth of the limit.
+    /// take at most 1/64 of the limit.
     public var maxBytes: Int
     /// The bound on staleness, from 500 milliseconds to 1 hour. A hit never returns a value that an
     /// acknowledged QUORUM write replaced longer ago than this. In a healthy cluster a change

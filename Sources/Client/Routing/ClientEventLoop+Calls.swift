@@ -65,7 +65,8 @@ extension ClientEventLoop {
     func send(_ call: PendingCall, on link: NodeLink) {
         guard let connection = link.connection else { return }
         writer.clear()
-        call.request.encode(into: &writer)
+        let request = wireRequest(of: call, on: link)
+        request.encode(into: &writer)
         let size = FrameHeader.size + writer.count
         guard size <= configuration.maxFrame else {
             return finish(
@@ -97,6 +98,7 @@ extension ClientEventLoop {
             deadline: Self.wireDeadline(call.deadline - now), trace: call.trace)
         unsafe writer.withBytes { unsafe connection.output.appendFrame(header, body: $0) }
         markDirty(link)
+        recordCacheMiss(of: call, sentAs: request, lastRequestID)
     }
 
     /// Returns the deadline to send to the node, in milliseconds. It is slightly shorter than the
@@ -203,6 +205,7 @@ extension ClientEventLoop {
         detach(call)
         if call.isFinished { return }
         reply.time = clusterTime
+        if let nearCache { nearCache.complete(call.request, response: try? reply.result.get()) }
         completed.append(call)
         guard call === refreshCall else { return call.finish(with: reply) }
         call.finish(with: copy reply)

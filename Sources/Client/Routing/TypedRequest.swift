@@ -126,6 +126,16 @@ extension TypedRequest<Entry?> {
             if case .entry(let entry) = $0 { .some(entry) } else { nil }
         }
     }
+
+    /// A read at QUORUM whose result the near cache may store.
+    static func trackedEntry(of key: Key, atLeast: Version?) -> Self {
+        Self(.trackedGet(key, atLeast: atLeast)) {
+            switch $0 {
+            case .entry(let entry), .tracked(let entry): .some(entry)
+            default: nil
+            }
+        }
+    }
 }
 
 extension TypedRequest<WriteReceipt> {

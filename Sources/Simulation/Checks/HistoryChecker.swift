@@ -74,6 +74,11 @@ package struct HistoryChecker {
         var version: Version?
         /// When the value expires; nil for a delete, which takes effect immediately.
         let expiry: WallTime?
+
+        /// Whether this can have removed `committed` or a newer version by `time`.
+        func mayRemove(_ committed: Version, by time: WallTime) -> Bool {
+            (version.map { $0 >= committed } ?? true) && (expiry.map { $0 <= time } ?? true)
+        }
     }
 
     /// A value as a dictionary key. It hashes all bytes at once, which is faster than `Array`'s
@@ -202,6 +207,12 @@ package struct HistoryChecker {
     /// The newest version of each key that a QUORUM or ALL operation has returned.
     var committedVersions: [Key: Version] { keys.mapValues(\.committedVersion) }
 
+    /// Returns whether a key that has had a version can be absent at `time`.
+    func mayBeAbsent(_ key: Key, since version: Version, at time: WallTime) -> Bool {
+        version == .zero || allowsEviction
+            || keys[key]?.removals.last { $0.mayRemove(version, by: time + skew) } != nil
+    }
+
     /// Records that a machine crashed and lost its in-memory state.
     package mutating func recordCrash(_ machine: Int) { crashCount[machine, default: 0] += 1 }
 
@@ -274,9 +285,8 @@ extension HistoryChecker {
         guard call.operation.mustSeeCommitted, call.committedVersion > .zero else { return }
         guard !allowsEviction else { return }
         let key = call.operation.key
-        let reasons = (keys[key]?.removals ?? []).filter { removal in
-            guard removal.version.map({ $0 >= call.committedVersion }) ?? true else { return false }
-            return removal.expiry.map { $0 <= time + skew } ?? true
+        let reasons = (keys[key]?.removals ?? []).filter {
+            $0.mayRemove(call.committedVersion, by: time + skew)
         }
         guard !reasons.isEmpty else {
             return reportViolation(

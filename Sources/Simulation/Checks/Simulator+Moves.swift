@@ -14,16 +14,8 @@ extension Simulator {
     /// Remembers a response that acknowledges a write of the key-value workload at QUORUM or ALL.
     func recordAcknowledgement(_ response: Response, ofCall number: Int) {
         guard case .key = calls[number].purpose, let request = calls[number].request,
-            let key = request.key
+            let key = request.key, let version = request.acknowledgedVersion(in: response)
         else { return }
-        let version: Version
-        switch (request, response) {
-        case (.set(_, _, _, _, .one, _), _), (.delete(_, .one, _), _), (.expire(_, _, .one), _):
-            return
-        case (_, .written(let receipt)): version = receipt.version
-        case (_, .atomic(_, let written)): version = written
-        default: return
-        }
         guard version > acknowledgedWrites[key]?.version ?? .zero else { return }
         let write = AcknowledgedWrite(version: version, call: number)
         acknowledgedWrites[key] = write

@@ -101,13 +101,15 @@ package struct SimulationPlan: Sendable {
     private(set) var sparesClocksAfterBlackout = false
     /// Whether clients also grep at QUORUM, as in one run in two.
     package private(set) var hasQuorumGreps = false
+    /// Whether two clients have a near cache, as in one run in four.
+    package private(set) var hasNearCaches = false
 
     /// The number of machines, including those that start later.
     var machineCount: Int { nodes + (topologyScript?.spares ?? 0) }
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 6
+    package static let latestRevision = 7
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -147,6 +149,13 @@ package struct SimulationPlan: Sendable {
         if revision >= 4 { applyRevision4(seed: seed) }
         if revision >= 5 { applyRevision5(seed: seed) }
         hasTransactionBursts = revision >= 6 && hasLedger
+        if revision >= 7 { applyRevision7(seed: seed) }
+    }
+
+    /// Adds near caches, except beside Redis clients, which leave too few other clients.
+    private mutating func applyRevision7(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 7 << 56)
+        hasNearCaches = !hasRedisClients && random.oneIn(3)
     }
 
     /// Adds greps at QUORUM.

@@ -156,6 +156,7 @@ enum SimulatedEvent {
     case clientTimeout(Int)
     case direct(DirectClientEvent)
     case redis(RedisClientEvent)
+    case nearCache(NearCacheEvent)
     case fault(Int)
     /// A fault that has no schedule ends.
     case heal(FaultScheduleState.HealAction)
@@ -182,6 +183,7 @@ enum SimulatedEvent {
         case .closedAtCallee(let connection): connection.callee.machine
         case .direct(let event): event.machine
         case .redis(let event): event.machine
+        case .nearCache(let event): event.machine
         case .response, .client, .clientTimeout, .fault, .heal, .operate, .syncFailure, .blackout,
             .powerOn:
             nil

@@ -61,7 +61,11 @@ extension Simulator {
                 response, id.number, node: &process.node, output: &session.output)
         case .reply(let response, let id) where id.session == SimulatedOperator.session:
             handleOperatorReply(response)
-        case .reply(let response, let id): reply(response, to: id, from: machine)
+        case .reply(let response, let id):
+            guard let link = trackingLinks[id.session] else {
+                return reply(response, to: id, from: machine)
+            }
+            reply(response, id.number, on: link, from: process)
         case .keys, .listKeys, .message, .monitorLine, .listClients, .disconnect: break
         case .datagram(let bytes, let address):
             send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)

@@ -55,6 +55,12 @@ final class Simulator {
     var fanOuts: [Int: SimulatedFanOut] = [:]
     var redisClients: [SimulatedRedisClient] = []
     var redis: RedisWorkload
+    /// The near caches of the first clients, by client number.
+    var nearCaches: [SimulatedNearCache] = []
+    /// The connections of the near caches, including closed ones, by session.
+    var trackingLinks: [UInt64: SimulatedTrackingLink] = [:]
+    var nearCacheChecker = NearCacheChecker()
+    lazy var nearCacheKeys = workload.keys
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
     var finalEntries: [Key: Entry?] = [:]
@@ -164,6 +170,7 @@ final class Simulator {
         case .clientTimeout(let call): abandonCall(call)
         case .direct(let event): dispatch(event)
         case .redis(let event): dispatch(event)
+        case .nearCache(let event): dispatch(event)
         case .syncFailure(let machine): machines[machine].wal?.failsNextSync = true
         case .fault(let index): toggleFault(index)
         case .heal(let action): if areFaultsEnabled { apply(action) }

@@ -201,6 +201,7 @@ extension Simulator {
         switch call.purpose {
         case .key(let operation):
             if retryUnpinned(after: response, number) { return }
+            completeInNearCaches(call, response)
             if retryIfIndefinite(after: response, number) { return }
             checker.complete(operation, outcome(response, of: call), at: wall)
             if isFinalPhase, case .entry(let entry) = response, let key = call.request?.key {
@@ -263,6 +264,7 @@ extension Simulator {
         let call = calls[number]
         if case .key(let operation) = call.purpose {
             checker.complete(operation, .noReply, at: wall)
+            completeInNearCaches(call, nil)
         } else {
             let session = clients[call.client].session
             queue.add(
@@ -282,11 +284,11 @@ extension Simulator {
         }
     }
 
-    private static func summary(_ response: Response) -> String {
+    static func summary(_ response: Response) -> String {
         switch response {
-        case .entry(let entry?):
+        case .entry(let entry?), .tracked(let entry?):
             "\(entry.version) \(String(decoding: entry.value.prefix { $0 != 10 }, as: UTF8.self))"
-        case .entry(nil): "not found"
+        case .entry(nil), .tracked(nil): "not found"
         case .atomic(let reply, let version): "exchanged \(reply) \(version)"
         case .written(let receipt): "written \(receipt.version) \(receipt.acks)/\(receipt.owners)"
         case .failure(let failure): "\(failure.isDefinite ? "definite" : "indefinite") \(failure)"
@@ -334,6 +336,16 @@ extension Request {
         case .set(let key, let value, let type, let expiration, let level, _):
             .set(key, value: value, type, expiration, level, retrying: version)
         case .delete(let key, let level, _): .delete(key, level, retrying: version)
+        default: nil
+        }
+    }
+
+    /// Returns the version of this write if the response acknowledges it at QUORUM or ALL.
+    func acknowledgedVersion(in response: Response) -> Version? {
+        switch (self, response) {
+        case (.set(_, _, _, _, .one, _), _), (.delete(_, .one, _), _), (.expire(_, _, .one), _): nil
+        case (_, .written(let receipt)): receipt.version
+        case (_, .atomic(_, let version)): version
         default: nil
         }
     }

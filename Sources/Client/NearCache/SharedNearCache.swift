@@ -1,0 +1,111 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// A client's near cache, divided by key into shards with a lock each. Any thread looks up keys;
+/// only the event loop adds and drops them.
+final class SharedNearCache: Sendable {
+    private final class Shard: @unchecked Sendable {
+        // Sendable: `cache` is guarded by the lock, which also makes exclusivity checks redundant.
+        let lock = Lock()
+        @safe @exclusivity(unchecked) var cache: NearCache
+
+        init(_ cache: NearCache) { self.cache = cache }
+    }
+
+    private static let shardCount = 16
+
+    private let shards: [Shard]
+    private let prefixes: [[UInt8]]
+    private let seed: UInt64
+
+    init(_ configuration: GrepvineNearCacheConfiguration) {
+        let seed = UInt64.random(in: .min ... .max)
+        self.seed = seed
+        prefixes = configuration.keyPrefixes.map { Array($0.utf8) }
+        shards = (0..<Self.shardCount).map { _ in
+            Shard(
+                NearCache(
+                    maxBytes: configuration.maxBytes / Self.shardCount,
+                    maxStaleness: configuration.maxStaleness, seed: seed))
+        }
+    }
+
+    var statistics: GrepvineNearCacheStatistics {
+        var total = GrepvineNearCacheStatistics()
+        forEachShard { cache, _ in total.add(cache.statistics) }
+        return total
+    }
+
+    /// Whether the key has one of the configured prefixes.
+    func covers(_ key: Key) -> Bool {
+        prefixes.isEmpty || prefixes.contains { key.bytes.starts(with: $0) }
+    }
+
+    /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
+    /// It allocates nothing for a `String` or a `GrepvineKey`.
+    func lookup<Name: GrepvineKeyConvertible>(_ key: Name, atLeast: Version?) -> Entry?? {
+        guard Name.self == String.self else {
+            // Safe: the buffer is used only during the call.
+            return unsafe key.grepvineKey.bytes.withUnsafeBufferPointer {
+                unsafe lookup(bytes: $0, atLeast: atLeast)
+            }
+        }
+        // Safe: the types are identical. A cast with `as` would cost as much as the lookup.
+        var text = unsafe unsafeBitCast(key, to: String.self)
+        return text.withUTF8 { unsafe lookup(bytes: $0, atLeast: atLeast) }
+    }
+
+    private func lookup(bytes: UnsafeBufferPointer<UInt8>, atLeast: Version?) -> Entry?? {
+        guard prefixes.isEmpty || prefixes.contains(where: { unsafe bytes.starts(with: $0) })
+        else { return nil }
+        let key = unsafe bytes.span.bytes
+        let hash = FastHash.hash(key, seed: seed)
+        let now = SystemClock.instant()
+        let shard = shards[Self.shardIndex(of: hash)]
+        shard.lock.lock()
+        defer { shard.lock.unlock() }
+        return shard.cache.lookup(key, hash: hash, atLeast: atLeast, at: now)
+    }
+
+    /// Runs `body` with the shard of a key locked.
+    func withShard<Output>(of key: Key, _ body: (inout NearCache) -> Output) -> Output {
+        let shard = shards[shardIndex(of: key)]
+        return shard.lock.withLock { body(&shard.cache) }
+    }
+
+    /// Handles the end of a call; see `NearCache.complete`.
+    func complete(_ request: Request, response: Response?) {
+        guard let effect = NearCacheEffect(request) else { return }
+        guard let key = effect.key else {
+            return forEachShard { cache, _ in cache.complete(effect, response: response) }
+        }
+        if covers(key) { withShard(of: key) { $0.complete(effect, response: response) } }
+    }
+
+    func apply(_ update: InvalidationPoll.Update, from connection: UInt64) {
+        var keys = [[Key]](repeating: [], count: Self.shardCount)
+        for key in update.keys { keys[shardIndex(of: key)].append(key) }
+        var part = update
+        forEachShard { cache, index in
+            part.keys = keys[index]
+            cache.apply(part, from: connection)
+        }
+    }
+
+    func disconnect(_ connection: UInt64) {
+        forEachShard { cache, _ in cache.disconnect(connection) }
+    }
+
+    private func forEachShard(_ body: (inout NearCache, _ index: Int) -> Void) {
+        for (index, shard) in shards.enumerated() {
+            shard.lock.withLock { body(&shard.cache, index) }
+        }
+    }
+
+    private func shardIndex(of key: Key) -> Int {
+        let bytes = key.bytes
+        return Self.shardIndex(of: unsafe FastHash.hash(bytes.span.bytes, seed: seed))
+    }
+
+    private static func shardIndex(of hash: UInt64) -> Int { Int(hash >> 56) % shardCount }
+}

@@ -1,0 +1,226 @@
+import GrepvineClient
+import GrepvineServer
+import GrepvineTransport
+import Testing
+
+/// Returns once the condition holds. The suite's time limit is the deadline.
+private func eventually(_ condition: () async throws -> Bool) async throws {
+    while try await !condition() { try await Task.sleep(for: .milliseconds(2)) }
+}
+
+extension Client {
+    /// Reads a key until the near cache answers, and returns the text of that hit.
+    @discardableResult
+    fileprivate func hit(_ key: String) async throws -> String? {
+        var text: String?
+        try await eventually {
+            let before = nearCacheStatistics?.hits
+            text = try await get(key)?.text
+            return nearCacheStatistics?.hits != before
+        }
+        return text
+    }
+}
+
+extension FakeNode {
+    /// Waits for the `count`th request that satisfies the condition.
+    fileprivate func request(
+        _ count: Int, where condition: @escaping @Sendable (Request) -> Bool
+    ) async throws -> ReceivedRequest {
+        let all = await requests.first { $0.count { condition($0.request) } >= count }
+        return try #require(all.filter { condition($0.request) }.dropFirst(count - 1).first)
+    }
+
+    fileprivate func poll(after sequence: UInt64) async throws -> ReceivedRequest {
+        try await request(1) { $0 == .invalidations(after: sequence) }
+    }
+}
+
+@Suite("The client's near cache (N1)", .timeLimit(.minutes(2)))
+struct NearCacheTests {
+    private static func configuration(
+        _ seeds: [Address], maxStaleness: Duration = .seconds(600), prefixes: [String] = []
+    ) -> ClientConfiguration {
+        var configuration = ClientConfiguration(seeds: seeds)
+        configuration.nearCache = .init(maxStaleness: maxStaleness, keyPrefixes: prefixes)
+        configuration.timeout = .seconds(60)
+        return configuration
+    }
+
+    /// Answers reads with "old", and holds polls and writes.
+    private static let tracking: FakeNode.Script = { exchange in
+        switch exchange.request {
+        case .trackedGet: .reply(.tracked(FakeCluster.entry("old")))
+        case .get: .reply(.entry(FakeCluster.entry("old")))
+        default: .hold
+        }
+    }
+
+    private func withFakeNode(
+        maxStaleness: Duration = .seconds(600), _ body: (Client, FakeNode) async throws -> Void
+    ) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.onData(Self.tracking)
+        var configuration = Self.configuration(cluster.seeds, maxStaleness: maxStaleness)
+        configuration.maxInFlight = 1
+        try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
+    }
+
+    private func withNode(_ body: (Address) async throws -> Void) async throws {
+        var configuration = ServerConfiguration()
+        (configuration.listenHost, configuration.port) = (FakeNode.unusedHost(), 0)
+        (configuration.respPort, configuration.httpPort) = (nil, nil)
+        try await withServer(configuration) { try await body($0.address) }
+    }
+
+    @Test("another client's write or delete invalidates a key", arguments: [false, true])
+    func invalidation(usesProxy: Bool) async throws {
+        try await withNode { address in
+            var configuration = Self.configuration([address])
+            if usesProxy { configuration.routing = .proxy(address) }
+            try await withClient(configuration) { reader in
+                try await withClient(ClientConfiguration(seeds: [address])) { writer in
+                    #expect(writer.nearCacheStatistics == nil)
+                    #expect(try await reader.hit("k") == nil)
+                    try await writer.set("k", "one")
+                    try await eventually { try await reader.hit("k") == "one" }
+                    try await writer.delete("k")
+                    try await eventually { try await reader.hit("k") == nil }
+                    #expect(try #require(reader.nearCacheStatistics).invalidations >= 2)
+                }
+            }
+        }
+    }
+
+    @Test("a client reads each kind of its own writes at once")
+    func ownWrites() async throws {
+        try await withNode { address in
+            try await withClient(Self.configuration([address])) { client in
+                let writes: [(String?, () async throws -> Void)] = [
+                    ("1", { try await client.set("k", "1", consistency: .quorum) }),
+                    ("2", { try await client.increment("k") }),
+                    ("3", { try await client.update("k") { _ in Array("3".utf8) } }),
+                    (nil, { try await client.expire("k", at: WallTime(milliseconds: 1)) }),
+                    ("4", { try await client.set("k", "4") }),
+                    ("5", { try await client.set(["k": "5", "other": "6"]).throwIfFailed() }),
+                    (nil, { try await client.delete("k") }),
+                    ("7", { _ = try await client.set("k", "7", if: .absent) }),
+                ]
+                for (expected, write) in writes {
+                    try await client.hit("k")
+                    try await write()
+                    #expect(try await client.get("k")?.text == expected)
+                }
+            }
+        }
+    }
+
+    @Test("every form of get hits, unless it names a level or its key has another prefix")
+    func forms() async throws {
+        try await withNode { address in
+            try await withClient(Self.configuration([address], prefixes: ["in:"])) { client in
+                let (key, session) = ("in:a key that is not a small string", client.session())
+                try await session.set(key, "7")
+                try await client.hit(key)
+                try await client.hit("in:absent")
+                let before = try #require(client.nearCacheStatistics)
+                #expect(try await client.get(Key(key))?.text == "7")
+                #expect(try await client.get(key.dropFirst(0), as: Int.self) == 7)
+                #expect(try await session.get(key)?.text == "7")
+                let namespace = client.namespace("in", of: Int.self)
+                #expect(try await namespace.get(String(key.dropFirst(3))) == 7)
+                #expect(try await Array(client.get([key, "in:absent", "out"]).keys) == [Key(key)])
+                #expect(try await client.get(key, consistency: .one)?.text == "7")
+                #expect(try await client.get("out") == nil)
+                let after = try #require(client.nearCacheStatistics)
+                #expect(after.hits - before.hits == 6 && after.misses == before.misses)
+                #expect(after.entries == 2)
+            }
+        }
+    }
+
+    @Test("a write that times out drops its key")
+    func unknownOutcome() async throws {
+        try await withFakeNode { client, _ in
+            try await client.hit("k")
+            let failure = await thrown {
+                try await client.set("k", "new", timeout: .milliseconds(20))
+            }
+            #expect(failure?.code == .timedOut && client.nearCacheStatistics?.entries == 0)
+        }
+    }
+
+    @Test("a key stops being served while its node is silent, and a batch drops only its keys")
+    func silentNode() async throws {
+        try await withFakeNode(maxStaleness: .milliseconds(500)) { client, node in
+            try await client.hit("k")
+            try await client.hit("idle")
+            try await eventually {
+                _ = try await client.get("k")
+                return client.nearCacheStatistics?.unconfirmedMisses != 0
+            }
+            let batch = InvalidationBatch(sequence: 1, keys: ["k"], currentAt: .seconds(600))
+            node.reply(try await node.poll(after: 0), .invalidations(batch))
+            _ = try await node.poll(after: 1)
+            #expect(client.nearCacheStatistics?.entries == 1)
+        }
+    }
+
+    @Test("a closed connection or a failed poll drops all keys", arguments: [false, true])
+    func lostConnection(closes: Bool) async throws {
+        try await withFakeNode { client, node in
+            try await client.hit("k")
+            let poll = try await node.poll(after: 0)
+            if closes {
+                node.closeConnections()
+            } else {
+                node.reply(poll, .failure(Failure(.permissionDenied, "no")))
+            }
+            try await eventually { client.nearCacheStatistics?.entries == 0 }
+            try await client.hit("k")
+            _ = try await node.request(2) { $0 == .invalidations(after: 0) }
+        }
+    }
+
+    @Test("a node with protocol version 7 gets ordinary QUORUM reads, and nothing is cached")
+    func oldNode() async throws {
+        try await withFakeNode { client, node in
+            node.onHello(.welcome(version: 7))
+            let texts = [try await client.get("k")?.text, try await client.get("k")?.text]
+            #expect(texts == ["old", "old"])
+            #expect(node.dataRequests == [.get("k", .quorum), .get("k", .quorum)])
+        }
+    }
+
+    @Test("a miss moves to another owner if the first one does not respond")
+    func pausedOwner() async throws {
+        let cluster = try FakeCluster(2, replicas: 2)
+        defer { cluster.stop() }
+        var configuration = Self.configuration(cluster.seeds)
+        configuration.ownerTimeout = .milliseconds(50)
+        try await withClient(configuration) { client in
+            for seed in cluster.seeds { _ = try await client.settings(of: seed) }
+            let topology = cluster.topology(epoch: 1, replicas: 2)
+            cluster.holdData()
+            cluster.nodes[1].onRequest {
+                $0.isTopology ? .reply(.topology(topology)) : Self.tracking($0)
+            }
+            let key = cluster.key(ownedBy: 0)
+            #expect(try await client.get(key)?.text == "old")
+            #expect(await cluster.nodes[0].data(2).last?.request == .trackedGet(key))
+        }
+    }
+
+    @Test("settings out of range are refused")
+    func validation() {
+        for settings in [
+            GrepvineNearCacheConfiguration(maxBytes: -1), .init(maxStaleness: .milliseconds(499)),
+        ] {
+            var configuration = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
+            configuration.nearCache = settings
+            let failure = #expect(throws: Failure.self) { try Client(configuration).start() }
+            #expect(failure?.code == .badConfiguration)
+        }
+    }
+}

@@ -1,0 +1,44 @@
+import GrepvineEngine
+import GrepvineSimulation
+import Testing
+
+@Suite("Simulation runs with near caches (N1)")
+struct NearCacheSeedTests {
+    private static let seeds = (1...400 as ClosedRange<UInt64>).filter {
+        let plan = SimulationPlan(seed: $0)
+        return plan.hasNearCaches && plan.nodes >= 3 && plan.maxThinkTime > .milliseconds(5)
+    }
+
+    @Test("near caches hit, are invalidated and keep their bound while the topology changes")
+    func topologyChanges() throws {
+        let seed = try #require(Self.seeds.first { SimulationPlan(seed: $0).topologyScript != nil })
+        let report = Simulation.run(seed: seed)
+        #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+        #expect(report.coverage["near cache hit", default: 0] > 500)
+        #expect(report.coverage["near cache invalidation", default: 0] > 50)
+        #expect(report.coverage["unchanged key kept in a near cache", default: 0] > 5)
+    }
+
+    @Test(
+        "the simulator detects a near cache that is too stale or keeps nothing",
+        arguments: [
+            (.lostInvalidations, "and the bound is"), (.confirmationsOnArrival, "and the bound is"),
+            (.cachedOwnWrites, "the client itself has seen"),
+            (.needlessInvalidations, "the near cache"),
+        ] as [(NodeConfiguration.PlantedBug, String)])
+    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, message: String) {
+        var options = SimulationOptions()
+        options.plantedBug = bug
+        let found = Self.seeds.first { seed in
+            Simulation.run(seed: seed, options: options).violations.contains {
+                $0.contains(message)
+            }
+        }
+        #expect(found != nil)
+    }
+
+    @Test("plans of earlier revisions have no near caches")
+    func earlierRevisions() {
+        #expect(!Self.seeds.contains { SimulationPlan(seed: $0, revision: 6).hasNearCaches })
+    }
+}
