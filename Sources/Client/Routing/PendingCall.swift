@@ -4,8 +4,8 @@ import Synchronization
 /// A request in progress: its target, deadline, retry state and eventual reply.
 @safe final class PendingCall: @unchecked Sendable {
     // Sendable: `result` and `waiter` are each written once, before their bit in `handover` is set,
-    // and used by the other side only after it. `cancelled` is atomic, and the other mutable properties are accessed
-    // only by the dispatcher thread.
+    // and used by the other side only after it. `cancelled` is atomic, and the other mutable
+    // properties are accessed only by the dispatcher thread.
 
     /// The nodes that may receive a request.
     enum Target: Hashable {
