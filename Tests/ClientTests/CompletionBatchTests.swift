@@ -94,6 +94,25 @@ struct CompletionBatchTests {
         #expect(try drainIfWoken() == CompletionBatch.maxDeferredCalls)
     }
 
+    @Test("only a large batch defers replies, until it has run or is late")
+    func replies() async throws {
+        var batches = CompletionBatches()
+        let size = CompletionBatch.minCallsToDeferReplies
+        let small = complete((1..<size).map { _ in Self.call() }, in: &batches)
+        #expect(!batches.defersReplies(at: .start))
+        await small?.run()
+        #expect(try drainIfWoken() == nil)
+
+        let large = complete((0..<size).map { _ in Self.call() }, in: &batches)
+        #expect(batches.defersReplies(at: .start))
+        #expect(batches.nextDeadline == deadline)
+        #expect(!batches.defersReplies(at: deadline))
+        await large?.run()
+        #expect(!batches.defersReplies(at: .start))
+        // The event loop must resume reading even if no caller made another call.
+        #expect(try drainIfWoken() == 0)
+    }
+
     @Test("a later batch does not extend the wait of a call")
     func overlapping() async throws {
         var batches = CompletionBatches()

@@ -13,7 +13,7 @@ extension ClientEventLoop {
     }
 
     func receive(_ link: NodeLink, _ connection: Connection) {
-        switch connection.fill() {
+        switch connection.fill(expecting: Self.readSize) {
         case .read: (link.consecutiveTimeouts, link.isUnresponsive) = (0, false)
         case .wouldBlock: return
         case .full: return fail(link, Self.unreachable(link, "input buffer limit exceeded"))
@@ -29,6 +29,8 @@ extension ClientEventLoop {
         decompressor.shrink(keeping: Self.retainedBufferSize)
     }
 
+    /// The size of a read, which holds the replies to several full frames of small requests.
+    private static let readSize = 64 << 10
     private static let retainedBufferSize = 1 << 20
 
     /// Decodes and handles one frame. Returns false if the next frame is incomplete or invalid.

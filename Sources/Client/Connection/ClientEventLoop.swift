@@ -33,6 +33,8 @@ final class ClientEventLoop: @unchecked Sendable {
 
     // Accessed only by the dispatcher thread.
     var poller: Poller
+    /// Waits for the wakeup alone, while replies are deferred.
+    private let wakeupPoller: Poller
     var tls: ClientTLS?
     var instruments: ClientInstruments?
     @safe @exclusivity(unchecked) var now = SystemClock.instant()
@@ -99,6 +101,7 @@ final class ClientEventLoop: @unchecked Sendable {
         decoder = FrameDecoder(limit: configuration.maxFrame)
         wakeup = try Wakeup()
         poller = try Poller()
+        wakeupPoller = try Poller(capacity: 1)
         submissions = Mailbox(
             capacity: max(1024, 2 * configuration.maxInFlight),
             maxDeferred: CompletionBatch.maxDeferredCalls, wakeup: wakeup)
@@ -107,6 +110,7 @@ final class ClientEventLoop: @unchecked Sendable {
         cancellations = Mailbox(capacity: 1 << 24, wakeup: wakeup)
         resolutions = Mailbox(capacity: 4096, wakeup: wakeup)
         try poller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
+        try wakeupPoller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
     }
 
     var isStopping: Bool { stopping.load(ordering: .acquiring) }
@@ -138,9 +142,7 @@ final class ClientEventLoop: @unchecked Sendable {
     }
 
     private func runOnce() throws(SocketError) {
-        let due = min(nextSweep, nextHedge, completionBatches.nextDeadline)
-        let timeout: Duration? = due == .distantFuture ? nil : due - now
-        let count = try poller.wait(timeout: timeout)
+        let count = try waitForEvents()
         now = SystemClock.instant()
         for index in 0..<count {
             let readiness = poller[index]
@@ -154,6 +156,17 @@ final class ClientEventLoop: @unchecked Sendable {
             flushAll()
         } while !backlog.isEmpty || !dirty.isEmpty
         resumeCompleted()
+    }
+
+    /// Blocks until there is work, and returns the number of events in `poller`.
+    private func waitForEvents() throws(SocketError) -> Int {
+        let due = min(nextSweep, nextHedge, completionBatches.nextDeadline)
+        let timeout: Duration? = due == .distantFuture ? nil : due - now
+        guard completionBatches.defersReplies(at: now),
+            linksByToken.values.allSatisfy({ !$0.isTransferring })
+        else { return try poller.wait(timeout: timeout) }
+        _ = try wakeupPoller.wait(timeout: timeout)
+        return try poller.wait(timeout: .zero)
     }
 
     private func resumeCompleted() {

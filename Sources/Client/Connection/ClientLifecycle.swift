@@ -12,7 +12,7 @@ final class ClientLifecycle: @unchecked Sendable {
     }
 
     private let lock = Lock()
-    private var state = State.idle
+    @safe @exclusivity(unchecked) private var state = State.idle
     private var hasRun = false
     private var waiters: [CheckedContinuation<Failure?, Never>] = []
 

@@ -107,8 +107,8 @@ extension ClientEventLoop {
     private func startWrite(
         _ record: Record, _ level: Consistency, _ call: PendingCall, _ owners: OwnerContactOrder
     ) -> Bool {
-        let bytes = record.encoded()
-        let size = FrameHeader.size + WriteMessage.size + bytes.count
+        let recordSize = record.encodedSize
+        let size = FrameHeader.size + WriteMessage.size + recordSize
         guard size <= configuration.maxFrame, owners.links.allSatisfy({ canAccept(size, $0) })
         else {
             connectIdle(owners.links)
@@ -117,21 +117,30 @@ extension ClientEventLoop {
         let fanOut = registerFanOut(call, record.key, owners.links)
         fanOut.write = LazyWriteCoordinator(
             owners: owners.ids, level: level, version: record.version)
-        for _ in owners.links.indices {
-            let link = fanOut.beginNextRequest()
-            markDirty(link)
-            if link.supportsBatches, bytes.count <= ClientRequestBatcher.maxItemSize, !call.isTraced
-            {
-                useBatches(of: link, for: fanOut.epoch)
-                if link.writes.add(fanOut.id, bytes) { flushBatches(of: link) }
-            } else {
-                // Writes must arrive in timestamp order, or the owner would reject the earlier
-                // ones.
-                flushBatches(of: link)
-                link.connection?.output.appendWrite(header(.write, of: fanOut), record: bytes)
-            }
+        // Safe: the bytes are used only inside the closure, after `encode` has initialised them.
+        unsafe withUnsafeTemporaryAllocation(byteCount: recordSize, alignment: 8) { buffer in
+            unsafe record.encode(to: buffer)
+            let bytes = unsafe UnsafeRawBufferPointer(rebasing: buffer[..<recordSize])
+            let isBatched = recordSize <= ClientRequestBatcher.maxItemSize && !call.isTraced
+            for _ in owners.links.indices { unsafe sendWrite(bytes, of: fanOut, isBatched) }
         }
         return true
+    }
+
+    /// Sends an encoded record to the next owner that has not been contacted.
+    private func sendWrite(
+        _ record: UnsafeRawBufferPointer, of fanOut: FanOutRequest, _ isBatched: Bool
+    ) {
+        let link = fanOut.beginNextRequest()
+        markDirty(link)
+        if link.supportsBatches, isBatched {
+            useBatches(of: link, for: fanOut.epoch)
+            if unsafe link.writes.add(fanOut.id, record) { flushBatches(of: link) }
+        } else {
+            // Writes must arrive in timestamp order, or the owner would reject the earlier ones.
+            flushBatches(of: link)
+            unsafe link.connection?.output.appendWrite(header(.write, of: fanOut), record: record)
+        }
     }
 
     private func canAccept(_ size: Int, _ link: NodeLink) -> Bool {

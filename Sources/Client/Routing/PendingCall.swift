@@ -31,11 +31,14 @@ import Synchronization
 
         /// Returns the response. Throws the failure, or `CancellationError` if the call ended
         /// because the current task was cancelled.
+        @inline(__always)
         func response() throws -> Response {
-            if case .failure(let failure) = result, failure.code == .cancelled {
-                try Task.checkCancellation()
+            switch result {
+            case .success(let response): return response
+            case .failure(let failure):
+                if failure.code == .cancelled { try Task.checkCancellation() }
+                throw failure
             }
-            return try result.get()
         }
     }
 

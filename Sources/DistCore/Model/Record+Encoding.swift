@@ -3,23 +3,28 @@ extension Record {
     /// Encodes the record once for all owners. The checksum is left at 0; each owner's log computes
     /// it.
     package func encoded() -> [UInt8] {
-        precondition(
-            !key.bytes.isEmpty && key.bytes.count <= Key.maxLength && value.count <= UInt32.max,
-            "cannot encode a record with a \(key.bytes.count)-byte key and a"
-                + " \(value.count)-byte value")
-        let size = RecordLayout.size(
-            keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
-        // Safe: the last word is zeroed for the padding, and `write` sets all bytes before that.
+        let size = encodedSize
+        // Safe: `encode` initialises all bytes.
         return unsafe [UInt8](unsafeUninitializedCapacity: size) { buffer, count in
-            let bytes = UnsafeMutableRawBufferPointer(buffer)
-            unsafe bytes.storeBytes(of: 0, toByteOffset: size - 8, as: UInt64.self)
-            unsafe write(to: bytes)
+            unsafe encode(to: UnsafeMutableRawBufferPointer(buffer))
             count = size
         }
     }
 
-    /// Writes the record without its padding to `bytes`, which must be large enough.
-    private func write(to bytes: UnsafeMutableRawBufferPointer) {
+    /// The size of the encoded record in bytes.
+    package var encodedSize: Int {
+        RecordLayout.size(
+            keyLength: key.bytes.count, valueLength: value.count, expires: expiry != nil)
+    }
+
+    /// Encodes the record into the first `encodedSize` bytes of a buffer.
+    package func encode(to bytes: UnsafeMutableRawBufferPointer) {
+        precondition(
+            !key.bytes.isEmpty && key.bytes.count <= Key.maxLength && value.count <= UInt32.max,
+            "cannot encode a record with a \(key.bytes.count)-byte key and a"
+                + " \(value.count)-byte value")
+        // Safe: all offsets are below `encodedSize`.
+        precondition(bytes.count >= encodedSize, "the buffer is too small for the record")
         func store<Number: FixedWidthInteger & BitwiseCopyable>(_ number: Number, at offset: Int) {
             unsafe bytes.storeBytes(of: number.littleEndian, toByteOffset: offset, as: Number.self)
         }
@@ -30,6 +35,8 @@ extension Record {
         let flags = RecordLayout.flags(Partition(of: key), kind, expires: expiry != nil)
         let keyEnd = RecordLayout.headerSize + key.bytes.count
         let valueStart = keyEnd + (expiry == nil ? 0 : 8)
+        // The padding is in the last word.
+        store(UInt64(0), at: encodedSize - 8)
         store(UInt32(0), at: RecordLayout.checksum)
         store(UInt32(value.count), at: RecordLayout.valueLength)
         store(version.clock.rawValue, at: RecordLayout.clock)

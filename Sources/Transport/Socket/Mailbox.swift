@@ -1,12 +1,13 @@
 /// A bounded multi-producer, single-consumer message queue between threads. Wakeups are coalesced,
 /// and the consumer takes all pending messages with one lock acquisition by swapping arrays.
 package final class Mailbox<Message: Sendable>: @unchecked Sendable {
-    // Sendable: the mutable properties are accessed only under the lock.
+    // Sendable: the mutable properties are accessed only under the lock, which also makes
+    // exclusivity checks unnecessary.
     @usableFromInline let lock = Lock()
-    @usableFromInline var messages: [Message] = []
-    @usableFromInline var isClosed = false
+    @usableFromInline @exclusivity(unchecked) var messages: [Message] = []
+    @usableFromInline @exclusivity(unchecked) var isClosed = false
     /// The number of `deferWakeups` calls that `endDeferral` has not matched yet.
-    @usableFromInline var deferrals = 0
+    @usableFromInline @exclusivity(unchecked) var deferrals = 0
     package let capacity: Int
     /// The number of pending messages at which the consumer is woken even during a deferral.
     package let maxDeferred: Int
@@ -23,7 +24,7 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
 
     /// Enqueues `message` and wakes the consumer. Returns false and enqueues nothing if the mailbox
     /// is full or closed.
-    @inlinable
+    @inlinable @inline(__always)
     package func post(_ message: Message) -> Bool {
         lock.lock()
         let fits = !isClosed && messages.count < capacity
@@ -41,11 +42,13 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
 
     /// Ends one deferral, and wakes the consumer if messages are pending. It does so even if other
     /// deferrals continue, so that a series of overlapping ones cannot delay a message for ever.
+    ///
+    /// - Parameter alwaysWaking: Whether to wake the consumer even if no message is pending.
     @inlinable
-    package func endDeferral() {
+    package func endDeferral(alwaysWaking: Bool = false) {
         lock.lock()
         deferrals -= 1
-        let wakes = !messages.isEmpty
+        let wakes = alwaysWaking || !messages.isEmpty
         lock.unlock()
         if wakes { wakeup.signal() }
     }

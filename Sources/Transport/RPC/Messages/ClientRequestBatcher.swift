@@ -23,13 +23,18 @@ package struct ClientRequestBatcher: ~Copyable {
     /// Adds a request: a record in its storage format for `writeBatch`, otherwise a key. Returns
     /// true if the batch is now full.
     package mutating func add(_ id: UInt64, _ bytes: [UInt8]) -> Bool {
+        bytes.withUnsafeBytes { add(id, $0) }
+    }
+
+    package mutating func add(_ id: UInt64, _ bytes: UnsafeRawBufferPointer) -> Bool {
         let start = kind == .writeBatch ? 8 : 10
         let item = UnsafeMutableRawPointer(body.writer(reserving: start + bytes.count))
         item.storeBytes(of: id.littleEndian, as: UInt64.self)
         if kind != .writeBatch {
             item.storeBytes(of: UInt16(bytes.count).littleEndian, toByteOffset: 8, as: UInt16.self)
         }
-        (item + start).copyMemory(from: bytes, byteCount: bytes.count)
+        UnsafeMutableRawBufferPointer(start: item + start, count: bytes.count)
+            .copyMemory(from: bytes)
         body.commit(start + bytes.count)
         count += 1
         return count == Self.maxItems

@@ -311,6 +311,10 @@ extension IOBuffer {
     /// Appends a `write` frame that unconditionally writes `record`, which must be in the storage
     /// format.
     package mutating func appendWrite(_ header: FrameHeader, record: [UInt8]) {
+        record.withUnsafeBytes { appendWrite(header, record: $0) }
+    }
+
+    package mutating func appendWrite(_ header: FrameHeader, record: UnsafeRawBufferPointer) {
         reserve(FrameHeader.size + WriteMessage.size + record.count)
         let mark = beginFrame()
         for _ in 0..<3 { append(word: 0) }
