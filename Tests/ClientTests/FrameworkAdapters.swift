@@ -1,0 +1,1 @@
+../../Snippets/FrameworkAdapters.swift
