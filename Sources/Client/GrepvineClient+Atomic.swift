@@ -36,11 +36,13 @@ extension Client {
                 by: Array("\(amount)".utf8),
                 creatingWithMilliseconds: Array("\(ttl.wholeMilliseconds)".utf8))
         }
-        let reply = try await execute(command, on: key, timeout).reply
-        guard case .integer(let sum) = ttl == nil ? reply : try reply.lastOfBatch() else {
-            throw Failure.unexpectedResponse.indefinite
+        return try await observe(.increment) {
+            let reply = try await execute(command, on: key, timeout).reply
+            guard case .integer(let sum) = ttl == nil ? reply : try reply.lastOfBatch() else {
+                throw Failure.unexpectedResponse.indefinite
+            }
+            return sum
         }
-        return sum
     }
 
     /// The lifetimes that no node rejects. After a rejection the counter would never expire.
@@ -71,8 +73,10 @@ extension Client {
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
         let holder = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
-        let (lease, start) = try await acquire(
-            name.grepvineKey, holder, ttl, until: SystemClock.instant() + acquireTimeout)
+        let (lease, start) = try await observe(.acquireLease) {
+            try await acquire(
+                name.grepvineKey, holder, ttl, until: SystemClock.instant() + acquireTimeout)
+        }
         let result: Result<Value, any Error>
         do {
             result = .success(try await runWhileRenewing(lease, holder, ttl, from: start, body))
@@ -160,7 +164,10 @@ extension Client {
 
     /// Releases the lease from an unstructured task, which runs even if this one was cancelled.
     private func release(_ name: Key, _ holder: String) async {
-        await Task { _ = try? await execute(AtomicCommand("delifeq", holder), on: name, nil) }.value
+        _ = try? await observe(.releaseLease) {
+            try await Task { try await execute(AtomicCommand("delifeq", holder), on: name, nil) }
+                .value
+        }
     }
 
     @discardableResult

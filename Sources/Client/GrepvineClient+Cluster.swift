@@ -67,7 +67,9 @@ extension Client {
     public func members(
         of address: GrepvineAddress? = nil, timeout: Duration? = nil
     ) async throws -> [GrepvineMember] {
-        try await send(.members, of: PendingCall.Target(address), timeout: timeout)
+        try await observe(.members) {
+            try await send(.members, of: PendingCall.Target(address), timeout: timeout)
+        }
     }
 
     /// Returns the placement of a key and how a node would serve it. Queries the node at `address`,

@@ -40,7 +40,9 @@ extension Client {
     ) async throws -> GrepvineVersion? {
         let command = try AtomicCommand.set(
             value.grepvineBytes, contentType ?? Value.grepvineContentType, expiration)
-        return try await write(command, to: key.grepvineKey, if: condition.exact, timeout)
+        return try await observe(.set) {
+            try await write(command, to: key.grepvineKey, if: condition.exact, timeout)
+        }
     }
 
     /// Atomically deletes a key if it meets a condition.
@@ -56,7 +58,9 @@ extension Client {
         _ key: some GrepvineKeyConvertible, if condition: GrepvineCondition,
         timeout: Duration? = nil
     ) async throws -> GrepvineVersion? {
-        try await write(AtomicCommand("del"), to: key.grepvineKey, if: condition.exact, timeout)
+        try await observe(.delete) {
+            try await write(AtomicCommand("del"), to: key.grepvineKey, if: condition.exact, timeout)
+        }
     }
 
     /// Atomically replaces the value of a key with the result of a closure, using compare-and-set.
@@ -94,21 +98,24 @@ extension Client {
             throw Failure(
                 .badRequest, "maxAttempts is \(maxAttempts), the minimum is 1; nothing was sent")
         }
-        for attempt in 0..<maxAttempts {
-            if attempt > 0 { try await backOff(attempt) }
-            let entry = try await get(key, consistency: .quorum, timeout: timeout)
-            let type = contentType == entry?.contentType ? nil : contentType
-            let command =
-                try transform(entry).map { try AtomicCommand.set($0, type, expiration) }
-                ?? AtomicCommand("del")
-            if let version = try await write(command, to: key.grepvineKey, over: entry, timeout) {
-                return version
+        return try await observe(.update) {
+            for attempt in 0..<maxAttempts {
+                if attempt > 0 { try await backOff(attempt) }
+                let entry = try await get(key, consistency: .quorum, timeout: timeout)
+                let type = contentType == entry?.contentType ? nil : contentType
+                let command =
+                    try transform(entry).map { try AtomicCommand.set($0, type, expiration) }
+                    ?? AtomicCommand("del")
+                if let version = try await write(command, to: key.grepvineKey, over: entry, timeout)
+                {
+                    return version
+                }
             }
+            throw Failure(
+                .conflict,
+                "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
+                    + " was written")
         }
-        throw Failure(
-            .conflict,
-            "the key was modified concurrently in each of \(maxAttempts) attempts; nothing"
-                + " was written")
     }
 
     /// Runs `command` if the key has not changed since `entry` was read.

@@ -28,7 +28,17 @@ extension Client {
         timeout: Duration? = nil
     ) async throws -> GrepvineEntry? {
         if let cached = try cachedEntry(of: key, consistency, atLeast: atLeast) { return cached }
-        let key = try validate(key)
+        let key = key.grepvineKey
+        if instruments == nil { return try await fetch(key, consistency, atLeast, timeout) }
+        return try await observe(.get) { try await fetch(key, consistency, atLeast, timeout) }
+    }
+
+    /// Reads a key from the cluster, after `cachedEntry` has not answered.
+    @inline(__always)
+    func fetch(
+        _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?
+    ) async throws -> Entry? {
+        try validate(key)
         let entry = try await send(
             readRequest(for: key, consistency, atLeast: atLeast),
             of: .owner(Partition(of: key)), timeout: timeout)
@@ -61,12 +71,12 @@ extension Client {
         expiration: GrepvineExpiration = .never, consistency: GrepvineConsistency? = nil,
         retrying version: GrepvineVersion? = nil, timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
-        let key = try validate(key)
+        let key = key.grepvineKey
         let level = consistency ?? configuration.writeConsistency
         let type = contentType ?? Value.grepvineContentType
         return try await write(
             .set(key, value: value.grepvineBytes, type, expiration, level, retrying: version), key,
-            timeout)
+            timeout, as: .set)
     }
 
     /// Deletes a key, like Redis's `DEL`.
@@ -85,9 +95,9 @@ extension Client {
         retrying version: GrepvineVersion? = nil,
         timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
-        let key = try validate(key)
+        let key = key.grepvineKey
         let level = consistency ?? configuration.writeConsistency
-        return try await write(.delete(key, level, retrying: version), key, timeout)
+        return try await write(.delete(key, level, retrying: version), key, timeout, as: .delete)
     }
 
     /// Sets the time to live of a key, like Redis's `PEXPIRE`.
@@ -158,7 +168,9 @@ extension Client {
         _ key: some GrepvineKeyConvertible, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws -> GrepvineTimeToLive {
-        try await timeToLive(of: validate(key), consistency, timeout) { $0.expiry }
+        try await observe(.ttl) {
+            try await timeToLive(of: validate(key), consistency, timeout) { $0.expiry }
+        }
     }
 
     /// Returns the time left until the expiry that `expiry` finds in the key's entry.
@@ -180,16 +192,26 @@ extension Client {
     private func setExpiration(
         _ key: Key, _ expiration: Expiration, _ consistency: Consistency?, _ timeout: Duration?
     ) async throws -> WriteReceipt {
-        try validate(key)
         let level = consistency ?? configuration.writeConsistency
-        return try await write(.expire(key, expiration, level), key, timeout)
+        return try await write(
+            .expire(key, expiration, level), key, timeout,
+            as: expiration == .never ? .persist : .expire)
+    }
+
+    @inline(__always)
+    private func write(
+        _ request: Request, _ key: Key, _ timeout: Duration?, as name: ObservedOperation.Name
+    ) async throws -> WriteReceipt {
+        if instruments == nil { return try await write(request, key, timeout) }
+        return try await observe(name) { try await write(request, key, timeout) }
     }
 
     @inline(__always)
     private func write(
         _ request: Request, _ key: Key, _ timeout: Duration?
     ) async throws -> WriteReceipt {
-        try await send(
+        try validate(key)
+        return try await send(
             .receipt(for: request), of: .owner(Partition(of: key)), timeout: timeout)
     }
 

@@ -2,7 +2,8 @@ import GrepvineClient
 import GrepvineServer
 import Testing
 
-/// Tests the stores of the guide to Hummingbird and Vapor, whose snippet is linked into this folder.
+/// Tests the stores of the guide to Hummingbird and Vapor, whose snippet is linked into this
+/// folder.
 @Suite("Stores for web frameworks", .timeLimit(.minutes(1)))
 struct FrameworkStoreTests {
     private func withNode(_ body: (Client) async throws -> Void) async throws {

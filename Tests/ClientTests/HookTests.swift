@@ -74,6 +74,8 @@ struct HookTests {
         ]
         #expect(zip(lines, expected).count { $0.hasPrefix($1) } == expected.count, "\(lines)")
         #expect(!lines.contains { $0.contains("secret") })
+        await hooks.updates.first { $0.contains { $0.series.contains("retries") } }
+        await hooks.updates.first { $0.contains { $0.series.contains("connection_failures") } }
         #expect(hooks.values("retries_total") == [1])
         #expect(hooks.values("connection_failures_total") == [1])
     }
@@ -124,7 +126,7 @@ struct HookTests {
             _ = try await client.get("k")
             await entered.count(1)
             for _ in 0...ClientInstruments.maxQueuedReports {
-                client.instruments?.post(.increment(.retries))
+                client.instruments?.post(.operation(.get, .zero, errorType: nil))
             }
             _ = try await client.get("k")
         }

@@ -26,13 +26,17 @@ extension Client {
                 requests.append((key, readRequest(for: key, consistency)))
             }
         }
-        for (key, result) in try await send(requests, stopsAtFailure: true, timeout: timeout) {
-            guard let entry = try result.get() else { continue }
-            entries[key] =
-                entry.contentType.isChunked
-                ? try await reassembled(entry, of: key, consistency, timeout) : entry
+        try Task.checkCancellation()
+        if requests.isEmpty { return entries }
+        return try await observe(.getMany, batchSize: requests.count) {
+            for (key, result) in try await send(requests, stopsAtFailure: true, timeout: timeout) {
+                guard let entry = try result.get() else { continue }
+                entries[key] =
+                    entry.contentType.isChunked
+                    ? try await reassembled(entry, of: key, consistency, timeout) : entry
+            }
+            return entries
         }
-        return entries
     }
 
     /// Writes several values concurrently, and reports the outcome for each key.
@@ -64,7 +68,7 @@ extension Client {
             let request = Request.set(key, value: value.grepvineBytes, type, expiration, level)
             return (key: key, request: TypedRequest.receipt(for: request))
         }
-        return GrepvineBatchResult(try await send(requests, timeout: timeout))
+        return try await write(requests, timeout, as: .setMany)
     }
 
     /// Deletes several keys concurrently, and reports the outcome for each key.
@@ -87,6 +91,17 @@ extension Client {
         let requests = Set(keys.map(\.grepvineKey)).map {
             (key: $0, request: TypedRequest.receipt(for: .delete($0, level)))
         }
-        return GrepvineBatchResult(try await send(requests, timeout: timeout))
+        return try await write(requests, timeout, as: .deleteMany)
+    }
+
+    private func write(
+        _ requests: [BatchWindow<WriteReceipt>.Item], _ timeout: Duration?,
+        as name: ObservedOperation.Name
+    ) async throws -> GrepvineBatchResult {
+        try await observe(name, batchSize: requests.count) {
+            GrepvineBatchResult(try await send(requests, timeout: timeout))
+        } failure: { result in
+            result.failures.min { $0.key < $1.key }?.value
+        }
     }
 }

@@ -11,12 +11,15 @@ final class ClientInstruments: Sendable {
     enum Report: Sendable {
         case log(GrepvineLogEvent)
         case operation(ObservedOperation.Name, Duration, errorType: String?)
-        case increment(ClientCounter)
+    }
+
+    private final class Count: Sendable {
+        let value = Atomic(0)
     }
 
     /// The capacity of the queue. Further reports are dropped and counted.
     static let maxQueuedReports = 65_536
-    /// The number of queued measurements that wakes the reporter, which otherwise runs once a
+    /// The number of queued durations that wakes the reporter, which otherwise runs once a
     /// second.
     private static let reportsPerWakeup = 1024
     private static let maxFieldLength = 256
@@ -26,8 +29,9 @@ final class ClientInstruments: Sendable {
     let spanAttributes: [String: GrepvineSpanAttribute]
     /// The number of connections that have completed their handshake and are open.
     let connections = Atomic(0)
-    /// The number of reports dropped since the reporter last took the count.
-    let droppedReports = Atomic(0)
+    /// The increments of each counter that the reporter has not taken yet.
+    private let counts = Dictionary(
+        uniqueKeysWithValues: ClientCounter.allCases.map { ($0, Count()) })
     /// The queue, or the error that prevented its creation; nil if only a tracer is set.
     private let reports: Result<Mailbox<Report>, SocketError>?
     /// The levels that the logger enabled when it was last asked, one bit for each.
@@ -101,7 +105,12 @@ final class ClientInstruments: Sendable {
             })
     }
 
-    func increment(_ counter: ClientCounter) { measure(.increment(counter)) }
+    func increment(_ counter: ClientCounter) { counts[counter]?.value.add(1, ordering: .relaxed) }
+
+    /// Returns the increments of a counter since the last call.
+    func takeCount(of counter: ClientCounter) -> Int {
+        counts[counter]?.value.exchange(0, ordering: .relaxed) ?? 0
+    }
 
     /// Queues a measurement if a metrics recorder is set.
     func measure(_ report: Report) {
@@ -111,7 +120,7 @@ final class ClientInstruments: Sendable {
     /// Queues a report, or counts it as dropped if the queue is full.
     func post(_ report: Report) {
         guard case .success(let queue) = reports, !queue.post(report) else { return }
-        droppedReports.add(1, ordering: .relaxed)
+        increment(.droppedReports)
     }
 }
 

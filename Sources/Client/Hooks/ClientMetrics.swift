@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// A counter of a client, named without the prefix `grepvine_client_`.
-enum ClientCounter: String, Sendable {
+enum ClientCounter: String, CaseIterable, Sendable {
     case retries = "retries_total"
     case connectionFailures = "connection_failures_total"
     case droppedReports = "dropped_reports_total"

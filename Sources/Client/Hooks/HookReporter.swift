@@ -56,7 +56,6 @@ final class HookReporter: Sendable {
     private func deliver(_ report: ClientInstruments.Report, to metrics: ClientMetrics?) {
         switch report {
         case .log(let event): log(event)
-        case .increment(let counter): metrics?.add(1, to: counter)
         case .operation(let name, let duration, let errorType):
             metrics?.record(name, duration, errorType: errorType)
         }
@@ -71,10 +70,12 @@ final class HookReporter: Sendable {
     /// Reports the values that are sampled instead of queued, and so are never dropped.
     private func reportState(to metrics: ClientMetrics?) {
         instruments.refreshLogLevels()
-        let dropped = instruments.droppedReports.exchange(0, ordering: .relaxed)
-        if dropped > 0 {
-            log(instruments.makeEvent(.warning, "reports-dropped", ["count": "\(dropped)"]))
-            metrics?.add(dropped, to: .droppedReports)
+        for counter in ClientCounter.allCases {
+            let count = instruments.takeCount(of: counter)
+            metrics?.add(count, to: counter)
+            if counter == .droppedReports, count > 0 {
+                log(instruments.makeEvent(.warning, "reports-dropped", ["count": "\(count)"]))
+            }
         }
         guard let metrics else { return }
         metrics.set(.connections, to: instruments.connections.load(ordering: .relaxed))

@@ -5,7 +5,7 @@ import GrepvineTransport
 /// span and one duration, however many requests it sends.
 final class ObservedOperation: Sendable {
     /// The value of `db.operation.name` and of the `operation` label.
-    enum Name: String, CaseIterable, Sendable {
+    enum Name: String, Sendable {
         case get, set, delete, expire, persist, ttl, increment, update
         case getMany, setMany, deleteMany, getOrCompute
         case acquireLease, renewLease, releaseLease
@@ -67,25 +67,20 @@ extension PendingCall {
 }
 
 extension Client {
-    /// Runs `body` as a public operation, unless it is a step of another operation.
-    @inline(__always)
-    func observing<Value>(
-        _ name: ObservedOperation.Name, batchSize: Int? = nil, _ body: () async throws -> Value
-    ) async throws -> Value {
-        guard instruments != nil else { return try await body() }
-        return try await observe(name, batchSize, body)
-    }
-
-    @inline(never)
-    private func observe<Value>(
-        _ name: ObservedOperation.Name, _ batchSize: Int?, _ body: () async throws -> Value
+    /// Runs `body` as a public operation, unless it is a step of another operation. The paths of
+    /// `get` and `set` check `instruments` first, which saves them this `async` frame.
+    ///
+    /// `failure` returns the error of an operation that reports it in its result.
+    func observe<Value>(
+        _ name: ObservedOperation.Name, batchSize: Int? = nil, _ body: () async throws -> Value,
+        failure: (Value) -> Failure? = { _ in nil }
     ) async throws -> Value {
         guard let operation = startOperation(name, batchSize: batchSize) else {
             return try await body()
         }
         do {
             let value = try await within(operation, body)
-            operation.end(nil)
+            operation.end(failure(value))
             return value
         } catch {
             operation.end(error)

@@ -115,6 +115,8 @@ private final class GrepExecution {
     private var hits = HitList()
     private var next = 0
     private var summary: GrepSummary?
+    /// The operation, from the first request until the search ends; nil without hooks.
+    private var operation: ObservedOperation?
     /// The stream number on the node and the token of its connection, while the stream is open.
     private var stream: (number: UInt64, connection: UInt64)?
 
@@ -125,7 +127,10 @@ private final class GrepExecution {
         self.session = session
     }
 
-    deinit { close() }
+    deinit {
+        close()
+        operation?.end(nil)
+    }
 
     func next() async throws -> GrepEvent? {
         while true {
@@ -140,10 +145,15 @@ private final class GrepExecution {
                 return .summary(last)
             }
             if case .ended = state { return nil }
+            if case .unopened = state { operation = client.startOperation(.grep) }
             do {
                 try Task.checkCancellation()
-                try handleBatch(try await fetch())
+                try await client.within(operation ?? ObservedOperation.current) {
+                    try handleBatch(try await fetch())
+                }
+                if case .ended = state { operation.take()?.end(nil) }
             } catch {
+                operation.take()?.end(error)
                 close()
                 throw error
             }

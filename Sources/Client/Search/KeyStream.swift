@@ -49,8 +49,11 @@ struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
         do {
             while page.isEmpty {
                 guard var pager, !pager.isFinished else { return nil }
-                page = try await pager.next(client, timeout: timeout)[...]
-                try pager.gaps.checkComplete()
+                page = try await client.observe(.keys) { [client, timeout] in
+                    let keys = try await pager.next(client, timeout: timeout)
+                    try pager.gaps.checkComplete()
+                    return keys[...]
+                }
                 self.pager = pager
             }
             try Task.checkCancellation()

@@ -1,0 +1,96 @@
+import GrepvineClient
+import GrepvineServer
+import Testing
+
+@Suite("Observed operations", .timeLimit(.minutes(1)))
+struct ObservedOperationTests {
+    private let hooks = RecordingHooks()
+
+    /// Runs `body` with an observed client of a real node.
+    private func withNode(
+        nearCache: GrepvineNearCacheConfiguration? = nil, _ body: (Client) async throws -> Void
+    ) async throws {
+        var node = ServerConfiguration()
+        node.listenHost = FakeNode.unusedHost()
+        (node.port, node.respPort, node.httpPort) = (0, nil, nil)
+        try await withServer(node) { server in
+            var configuration = ClientConfiguration(seeds: [server.address])
+            (configuration.hooks, configuration.nearCache) = (hooks.all, nearCache)
+            configuration.timeout = .seconds(30)
+            try await withClient(configuration, body)
+        }
+    }
+
+    /// The ended spans, each as its name followed by its error, if it has one.
+    private var spans: [String] {
+        hooks.spans.all.map {
+            guard case .string(let error) = $0.attributes["error.type"] else { return $0.name }
+            return "\($0.name) \(error)"
+        }
+    }
+
+    /// Waits until a counter has reached `total`, and returns its value.
+    private func count(_ name: String, reaching total: Double) async -> Double {
+        await hooks.updates.first { updates in
+            updates.filter { $0.series.contains("client_" + name) }.map(\.value).reduce(0, +)
+                >= total
+        }
+        return hooks.values(name).reduce(0, +)
+    }
+
+    @Test("every public operation is exactly one span")
+    func names() async throws {
+        try await withNode { client in
+            try await client.set("k", "v")
+            _ = try await client.set("k", "w", if: .absent)
+            _ = try await client.session().get("k")
+            try await client.expire("k", after: .seconds(600))
+            _ = try await client.ttl("k")
+            try await client.persist("k")
+            try await client.update("k") { $0?.value }
+            try await client.increment("n")
+            _ = try await client.set(["a": "v", "b": "v"])
+            _ = try await client.get(["a", "b"])
+            for try await _ in client.grep(GrepQuery("v")) {}
+            for try await _ in client.keys() {}
+            _ = try await client.delete(["a", "b"])
+            try await client.delete("k")
+            _ = try await client.members()
+        }
+        #expect(
+            spans.joined(separator: " ") == "set set get expire ttl persist update increment"
+                + " setMany getMany grep keys deleteMany delete members")
+    }
+
+    @Test("failed keys of a batch, a closure's error and a bad pattern end their spans as errors")
+    func errors() async throws {
+        struct Refusal: Error {}
+        try await withNode { client in
+            _ = try await client.set(["a": "v", "": "v"])
+            _ = try? await client.update("k") { _ in throw Refusal() }
+            _ = await thrown { for try await _ in client.grep(GrepQuery("(")) {} }
+        }
+        #expect(spans == ["setMany bad-request", "update _OTHER", "grep bad-pattern"])
+    }
+
+    @Test("the calls under a lease are operations of their own")
+    func lease() async throws {
+        try await withNode { client in
+            _ = try await client.withLease("lock", ttl: .seconds(600)) { _ in
+                try await client.get("k")
+            }
+        }
+        #expect(spans == ["acquireLease", "get", "releaseLease"])
+    }
+
+    @Test("near-cache hits are counted but have no span")
+    func nearCache() async throws {
+        try await withNode(nearCache: .init(maxStaleness: .seconds(600))) { client in
+            while client.nearCacheStatistics?.hits ?? 0 < 3 { _ = try await client.get("k") }
+            let misses = client.nearCacheStatistics?.misses ?? 0
+            #expect(spans == Array(repeating: "get", count: misses))
+            #expect(await count("near_cache_hits_total", reaching: 3) == 3)
+            #expect(await count("near_cache_misses_total", reaching: 1) >= 1)
+        }
+    }
+}
