@@ -71,6 +71,7 @@ let package = Package(
         .library(name: "GrepvineClient", targets: ["GrepvineClient"]),
         .library(name: "GrepvineNode", targets: ["GrepvineServer"]),
         .library(name: "GrepvineScripting", targets: ["GrepvineScripting"]),
+        .library(name: "GrepvineTesting", targets: ["GrepvineTesting"]),
         .executable(name: "grepvine", targets: ["grepvine"]),
         .executable(name: "grepvine-sim", targets: ["grepvine-sim"]),
     ],
@@ -97,7 +98,14 @@ let package = Package(
                 "GrepvineDistCore", "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine",
                 "CLua",
             ]),
-        library("Server", below + nodeModules + ["CPOSIX", "CLinux", "COpenSSL"]),
+        library(
+            "Server", below + nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"]),
+        library(
+            "Testing",
+            [
+                "GrepvineDistCore", "GrepvineGossip", "GrepvineTransport", "GrepvineEngine",
+                "GrepvineClient", "GrepvineServer",
+            ]),
         library("Simulation", below + nodeModules),
         // Mains.
         .executableTarget(
@@ -143,9 +151,15 @@ let package = Package(
         tests("Engine", below + nodeModules + ["NodeTestSupport"]),
         tests("Frontends", below + nodeModules + ["NodeTestSupport"]),
         tests("Scripting", below + nodeModules + ["NodeTestSupport", "GrepvineScripting"]),
-        tests("Server", below + nodeModules + ["NodeTestSupport", "GrepvineServer"]),
         tests(
-            "Client", ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
+            "Server",
+            below + nodeModules + ["NodeTestSupport", "GrepvineServer", "GrepvineClient"]),
+        tests(
+            "Client",
+            [
+                "GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer",
+                "GrepvineTesting",
+            ]),
         tests(
             "Simulation",
             [

@@ -58,4 +58,6 @@ void grepvine_mutex_destroy(grepvine_mutex *mutex) {
 
 int grepvine_mutex_lock(grepvine_mutex *mutex) { return pthread_mutex_lock(&mutex->mutex); }
 
+int grepvine_mutex_try_lock(grepvine_mutex *mutex) { return pthread_mutex_trylock(&mutex->mutex); }
+
 int grepvine_mutex_unlock(grepvine_mutex *mutex) { return pthread_mutex_unlock(&mutex->mutex); }

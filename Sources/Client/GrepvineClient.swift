@@ -179,7 +179,7 @@ extension Client {
             request, to: target, timeout: timeout, at: SystemClock.instant(),
             isInternal: isInternal)
         if instruments != nil { call.operation = ObservedOperation.current }
-        if dispatcher.submissions.post(call) { return call }
+        if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return call }
         if dispatcher.isStopping { throw .clientShutDown }
         throw Failure(
             .overloaded,

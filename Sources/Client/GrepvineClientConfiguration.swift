@@ -83,6 +83,8 @@ public struct GrepvineClientConfiguration: Sendable {
     /// Whether a slow read is also sent to one more owner (rule R3). Tests that count requests
     /// disable it.
     package var hedgesReads = true
+    /// The node that the client reaches without a socket, if any.
+    package var inProcessNode: (any InProcessNode)?
 
     /// Creates the encoder for `Codable` values, once per value. Replace it to change
     /// the date or key encoding strategy. The default sorts object keys.

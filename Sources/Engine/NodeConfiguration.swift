@@ -14,13 +14,13 @@ public struct NodeConfiguration: Sendable {
     public var name = ""
     /// The address at which peers reach this node. RPC (TCP) and gossip (UDP) use the same port.
     /// Default: `127.0.0.1:7946`.
-    public var address = GrepvineAddress(host: "127.0.0.1", port: 7946)
+    package var address = GrepvineAddress(host: "127.0.0.1", port: 7946)
     /// The Redis port advertised to peers and clients; 0 for none. The server sets it to the port
     /// that it listens on.
-    public var respPort: UInt16 = 0
+    package var respPort: UInt16 = 0
     /// The HTTP port advertised to peers and clients; 0 for none. The server sets it to the port
     /// that it listens on.
-    public var httpPort: UInt16 = 0
+    package var httpPort: UInt16 = 0
     /// The host name or address that this node advertises to clients, in at most 180 bytes.
     /// If nil (the default), they use the same host as its peers.
     public var clientHost: String?
@@ -83,7 +83,7 @@ public struct NodeConfiguration: Sendable {
     package var gossip = GossipConfiguration.lan
     /// The gossip encryption mode. The server overwrites it with the mode from its own
     /// configuration.
-    public var gossipEncryption = NodeGossipEncryption.off
+    package var gossipEncryption = NodeGossipEncryption.off
     /// The IDs of the gossip keys at startup; nil if there are none.
     package var keyring: KeyringMetadata?
     /// Whether clients may inject faults into this node's peer traffic (`grepvine chaos`). Default:

@@ -24,7 +24,8 @@ import GrepvineTransport
 /// To run a node for the duration of a closure, use `withServer(_:_:)`.
 public final class GrepvineServer: @unchecked Sendable {
     // Sendable: only the event loop thread touches mutable state. Other threads use `stop`, which
-    // posts to a mailbox, the atomic `lifecycle` flags and immutable properties.
+    // posts to a mailbox, the `lifecycle` and immutable properties. The exception is an
+    // in-process client, which reads from the node while `gate` excludes the event loop.
 
     /// The maximum size of a value that the wire protocol supports, in bytes (16 MiB).
     public static let maxValueSize = ClusterSetting.valueSizeRange.upperBound
@@ -41,6 +42,9 @@ public final class GrepvineServer: @unchecked Sendable {
     /// A message from another thread to the event loop.
     enum Command: Sendable {
         case stop
+        /// A shutdown as the configuration says.
+        case shutDown
+        case kill
         case resolved(NodeID, Address, SocketAddress?)
         case resolvedSeed(Address, [Address])
         case seedsChecked([SeedDiagnosis])
@@ -55,6 +59,8 @@ public final class GrepvineServer: @unchecked Sendable {
     let datagrams: DatagramSocket
     let wakeup: Wakeup
     let commands: Mailbox<Command>
+    /// Work that the application has posted for the node's thread.
+    let hostRequests: Mailbox<@Sendable (Server) -> Void>
     let searchReports: Mailbox<SearchResultBatch>
     let searchThread: SearchThread
     let indexReports: Mailbox<IndexBuildResult>
@@ -141,35 +147,19 @@ public final class GrepvineServer: @unchecked Sendable {
     /// The fatal error that stopped the event loop, if any.
     package internal(set) var failure: String?
     let lifecycle = ServerLifecycle()
-
-    /// Binds the ports, loads the data directory and creates the node, which logs to standard
-    /// error. Nothing is sent until `run()` is called.
-    ///
-    /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
-    ///   keys or certificates are invalid, the node would be insecure (see `allowsInsecure`), or
-    ///   the node or cluster name exceeds 64 bytes.
-    public convenience init(_ configuration: GrepvineServerConfiguration) throws {
-        let configuration = configuration.named
-        try self.init(configuration, log: LogWriter(node: configuration.node.name))
-    }
-
-    /// Binds the ports, loads the data directory and creates the node, which passes its log events
-    /// to a logger. Nothing is sent until `run()` is called.
-    ///
-    /// - Parameters:
-    ///   - configuration: The server's settings.
-    ///   - logger: Receives the events. It runs on the node's thread and must not block.
-    /// - Throws: An error if a port cannot be bound, the data directory is unusable, the gossip
-    ///   keys or certificates are invalid, the node would be insecure (see `allowsInsecure`), or
-    ///   the node or cluster name exceeds 64 bytes.
-    public convenience init(
-        _ configuration: GrepvineServerConfiguration,
-        logger: any GrepvineLogger
-    ) throws {
-        let configuration = configuration.named
-        try self.init(
-            configuration, log: LogWriter(node: configuration.node.name, logger: logger))
-    }
+    /// The earliest time at which the status is next sampled for `events`.
+    var nextStatus = Instant.start
+    var departure = Departure()
+    /// Whether the node stops because it has left the cluster.
+    var hasLeft = false
+    /// Whether the node stops without any of the work of a shutdown.
+    @exclusivity(unchecked) var isKilled = false
+    var metricsExporter: MetricsExporter?
+    /// The sessions of the clients in this process, by their `inProcessID`.
+    @exclusivity(unchecked) var inProcessSessions: [UInt64: ServerSession] = [:]
+    let gate = NodeGate()
+    /// When the event loop's next timer is due, while the gate is open.
+    @exclusivity(unchecked) var lentUntil = Instant.start
 
     /// Binds the ports, loads the data directory and creates the node. Nothing is sent until the
     /// event loop runs.
@@ -195,6 +185,7 @@ public final class GrepvineServer: @unchecked Sendable {
         httpPort = listeners.http?.local.port ?? 0
         wakeup = try Wakeup()
         commands = Mailbox(capacity: 1024, wakeup: wakeup)
+        hostRequests = Mailbox(capacity: 1024, wakeup: wakeup)
         searchReports = Mailbox(
             capacity: configuration.node.limits.maxConcurrentSearches * 4, wakeup: wakeup)
         searchThread = try SearchThread(
@@ -217,6 +208,7 @@ public final class GrepvineServer: @unchecked Sendable {
         if configuration.authenticatesClients { configuration.node.requiresAuthentication = true }
         if configuration.requiresTLS { configuration.node.requiresNodeCertificates = true }
         configuration.node.address = address
+        if configuration.isOwnSeed { configuration.node.seeds.append(address) }
         configuration.node.respPort = respPort
         configuration.node.httpPort = httpPort
         self.configuration = configuration
@@ -255,29 +247,9 @@ public final class GrepvineServer: @unchecked Sendable {
         warnAboutIdentity(isPersistedMember: loadState.topology != nil)
         warnAboutSecurity()
         refreshCertificates()
-    }
-
-    /// Loads or creates the node's identity, with a boot epoch (the number of this run) above all
-    /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
-    /// ID is derived from the cluster and node names.
-    private static func loadState(
-        _ file: StateFile?, _ configuration: NodeConfiguration, now: MonotonicAndWallTime
-    ) throws(DataDirectoryError) -> PersistedNodeState {
-        let started = UInt64(max(1, now.wall.milliseconds))
-        let persisted = try file?.read()
-        if let file, let cluster = persisted?.topology?.cluster, cluster != configuration.cluster {
-            throw DataDirectoryError(
-                description: "\(file.directory) belongs to the cluster '\(cluster)', not"
-                    + " '\(configuration.cluster)'; start with --cluster \(cluster) or with"
-                    + " another directory")
+        metricsExporter = configuration.hooks.metrics.map {
+            MetricsExporter($0, node: configuration.node.name)
         }
-        var state =
-            persisted?.topology == nil
-            ? PersistedNodeState(
-                id: .derived(cluster: configuration.cluster, name: configuration.name),
-                bootEpoch: 0) : persisted!
-        state.bootEpoch = max((persisted?.bootEpoch ?? 0) + 1, started)
-        return state
     }
 
     private func registerSockets() throws(SocketError) {
@@ -302,8 +274,12 @@ public final class GrepvineServer: @unchecked Sendable {
         static let http: UInt64 = 4
     }
 
-    /// Requests a graceful shutdown and returns immediately. Safe to call from any thread.
+    /// Makes the node stop, and returns immediately. Requests in flight get 2 seconds to finish.
+    /// The node remains a member of its cluster, whatever the configuration's `shutdown` says.
     public func stop() { _ = commands.post(.stop) }
+
+    /// Makes the node stop as if its process had been killed.
+    package func kill() { _ = commands.post(.kill) }
 
     /// Runs the event loop on a new thread.
     package func start() -> WorkerThread {
@@ -312,6 +288,7 @@ public final class GrepvineServer: @unchecked Sendable {
 
     /// Runs the event loop on the calling thread until the node stops.
     package func loop() {
+        _ = lifecycle.begin()
         searchThread.start(name: configuration.node.name)
         indexThread.start(name: configuration.node.name)
         prefaultThread.start(name: configuration.node.name)
@@ -343,6 +320,7 @@ public final class GrepvineServer: @unchecked Sendable {
         watchListeners([])
         for session in sessions.values { session.drain() }
         node.handle(.leaving, at: now)
+        publishStatus()
     }
 
     private var shouldExit: Bool {
@@ -359,16 +337,21 @@ public final class GrepvineServer: @unchecked Sendable {
             min(nextPeriodicTasks, nextLinkDeadline),
             min(nextDiskWork, stopDeadline ?? .distantFuture))
         let due = min(min(node.nextWake, serverDeadline), faultFilter?.nextDue ?? .distantFuture)
-        let count = (try? poller.wait(timeout: hasWork ? .zero : due - now.instant)) ?? 0
+        let count =
+            inProcessSessions.isEmpty || hasWork || stopDeadline != nil
+            ? (try? poller.wait(timeout: hasWork ? .zero : due - now.instant)) ?? 0
+            : pollLendingNode(until: due)
         now = node.advanceClock(SystemClock.now())
         iteration += 1
         if faultFilter != nil { releaseDelayedTraffic() }
         for index in 0..<count { handleReadiness(poller[index]) }
+        if isKilled { return }
         executeReadCommands()
         if hasWork { resumeQueuedSessions() }
         if node.nextWake <= now.instant {
             node.handle(.wake, at: now)
-            lifecycle.update(isReady: node.notReadyReason == nil)
+            advanceDeparture()
+            publishStatus()
         }
         runDiskMaintenance()
         if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
@@ -396,6 +379,8 @@ public final class GrepvineServer: @unchecked Sendable {
         for command in batch {
             switch command {
             case .stop: beginShutdown()
+            case .shutDown: shutDownAsConfigured()
+            case .kill: (isKilled, stopDeadline) = (true, now.instant)
             case .resolved(let peer, let address, let found): handleResolved(peer, address, found)
             case .resolvedSeed(let name, let found):
                 node.handle(.resolved(name, found), at: now)
@@ -410,20 +395,31 @@ public final class GrepvineServer: @unchecked Sendable {
         for report in built { node.handle(.indexed(report), at: now) }
         handleColdReadsDone()
         handleCredentialResults()
+        serveHostRequests()
     }
 
     func logEvent(_ event: LogEvent) { log.write(event, at: now.wall) }
 
-    private func close() {
+    /// Releases the threads, ports and data directory, and answers those who wait for the node.
+    func close() {
+        stopDeadline = now.instant
+        hostRequests.close()
+        serveHostRequests()
         searchThread.stop()
         indexThread.stop()
         prefaultThread.stop()
         coldReadThread?.stop()
         credentialThread.stop()
         for session in sessions.values { session.connection.close() }
-        sessions = [:]
+        (sessions, inProcessSessions) = ([:], [:])
+        listeners.close()
+        datagrams.close()
         closeWAL()
+        stateFile?.unlock()
         logEvent(LogEvent(.info, "stopped"))
-        lifecycle.end()
+        exportMetrics()
+        lifecycle.end(
+            with: status(notReadyReason: failure ?? "the node has stopped"), hasLeft: isOutside)
+        endDeparture()
     }
 }

@@ -1,8 +1,12 @@
+public import GrepvineDistCore
 public import GrepvineEngine
 public import GrepvineTransport
 
 /// Settings of an embedded server: the node's configuration plus listening ports, persistence and
 /// connection limits.
+///
+/// The defaults and the valid values are those of `grepvine serve`. Creating a `GrepvineServer`
+/// fails with `badConfiguration` if a setting is invalid.
 public struct GrepvineServerConfiguration: Sendable {
     /// The node's settings, such as its name, cluster, seeds and memory limit.
     public var node = NodeConfiguration()
@@ -22,6 +26,14 @@ public struct GrepvineServerConfiguration: Sendable {
     public var dataDirectory: String?
     /// When the write-ahead log is synced to disk. The default is `batch`.
     public var fsync = NodeSyncPolicy.batch
+    /// The way in which the node shuts down when its task is cancelled. The default is `stop`.
+    public var shutdown = GrepvineShutdown.stop
+    /// The destinations of the node's logs and metrics, which the node's thread calls. Without a
+    /// logger the node logs to standard error. Clients from `makeClient` inherit the hooks.
+    public var hooks = GrepvineHooks()
+    /// A directory that `grepvine certs create` wrote, like `--tls-dir`. It supplies `tls` and
+    /// `gossipKeys` unless those are set. The default is nil.
+    public var tlsDirectory: String?
     /// The initial gossip encryption keys: at most three, of which the first is used to encrypt.
     /// They are ignored if the data directory already contains a keyring.
     public var gossipKeys: [GrepvineSecretKey] = []
@@ -50,6 +62,10 @@ public struct GrepvineServerConfiguration: Sendable {
     public var clientTimeout = Duration.seconds(30)
     /// Whether the node's name was derived from the host name because none was configured.
     package var isNamedByHost = false
+    /// Whether errors name the flags of `grepvine serve` instead of these properties.
+    package var isFromFlags = false
+    /// Whether the node's own address is among its seeds, once its port is known.
+    package var isOwnSeed = false
 
     /// Creates a configuration with the default settings.
     public init() {}

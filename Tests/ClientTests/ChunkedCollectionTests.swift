@@ -1,4 +1,4 @@
-import GrepvineServer
+import GrepvineTesting
 import Testing
 
 @testable import GrepvineClient
@@ -12,14 +12,10 @@ struct ChunkedCollectionTests {
     private func withNode(
         chunkSize: Int = 1024, _ body: (Client) async throws -> Void
     ) async throws {
-        var node = ServerConfiguration()
-        node.listenHost = FakeNode.unusedHost()
-        (node.port, node.respPort, node.httpPort) = (0, nil, nil)
-        node.node.limits.chunkSize = chunkSize
-        try await withServer(node) { server in
-            var configuration = ClientConfiguration(seeds: [server.address])
-            configuration.maxFrame = chunkSize * 8
-            try await withClient(configuration, body)
+        try await withTestCluster(nodes: 1) {
+            $0.node.limits.chunkSize = chunkSize
+        } body: {
+            try await body($0.makeClient { $0.maxFrame = chunkSize * 8 })
         }
     }
 

@@ -1,4 +1,5 @@
 import GrepvineClient
+import GrepvineTesting
 import GrepvineTransport
 import Testing
 
@@ -8,34 +9,16 @@ import Testing
 struct ClientAddressTests {
     @Test("a client learns a member's advertised address from another member")
     func advertised() async throws {
-        var servers: [Server] = []
-        for number in 1...2 {
-            var configuration = ServerConfiguration()
-            (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, nil)
-            configuration.node.name = "n\(number)"
-            configuration.node.process = "p\(number)"
-            configuration.node.expectedNodes = 2
-            configuration.node.seeds = [servers.first?.address ?? FakeCluster.deadAddress()]
-            configuration.node.use(gossipPreset: "local")
-            if number == 2 {
-                configuration.node.clientHost = "localhost"
-                (configuration.node.clientPort, configuration.node.clientRESPPort) = (1, 2)
-            }
-            servers.append(try Server(configuration, log: LogWriter(node: "n", minimum: .error)))
-        }
-        let loops = servers.map { $0.start() }
-        defer {
-            for server in servers { server.stop() }
-            for loop in loops { loop.join() }
-        }
-        let (first, advertised) = (servers[0], Address(host: "localhost", port: 1))
-        try await withClient(ClientConfiguration(proxy: first.address)) { client in
+        try await withTestCluster(nodes: 2) {
+            $0.respPort = 0
+            $0.node.process = $0.node.name == "node-0" ? "p1" : "p2"
+            guard $0.node.name == "node-1" else { return }
+            ($0.node.clientHost, $0.node.clientPort, $0.node.clientRESPPort) = ("localhost", 1, 2)
+        } body: { cluster in
+            let (first, advertised) = (cluster.servers[0], Address(host: "localhost", port: 1))
+            let client = try cluster.makeClient { $0.routing = .proxy(first.address) }
             // The write needs both nodes, so the peers still use each other's own address.
-            let deadline = ContinuousClock.now + .seconds(30)
-            while (try? await client.set("k", "v", consistency: .all)) == nil {
-                try #require(.now < deadline)
-                try await Task.sleep(for: .milliseconds(20))
-            }
+            try await client.set("k", "v", consistency: .all)
             let members = try await client.topology().members.sorted { $0.name < $1.name }
             #expect(members.map(\.address) == [first.address, advertised])
             #expect(members.map(\.process) == ["p1", "p2"])

@@ -11,6 +11,7 @@ struct EmbeddedNodeTests {
         configuration.port = 0
         configuration.respPort = nil
         configuration.httpPort = nil
+        configuration.hooks.logger = GrepvineClosureLogger { _ in }
         return configuration
     }
 
@@ -36,12 +37,13 @@ struct EmbeddedNodeTests {
     @Test("cancelling run() stops the node cleanly and logs the shutdown")
     func cancelled() async throws {
         let events = Journal<GrepvineLogEvent>()
-        let server = try Server(
-            Self.configuration, logger: GrepvineClosureLogger { events.add($0) })
+        var configuration = Self.configuration
+        configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }
+        let server = try Server(configuration)
         let running = Task { try await server.run() }
         try await server.whenReady()
         let again = await thrown { try await server.run() }
-        #expect(again?.code == .badRequest)
+        #expect(again?.code == .alreadyRunning)
         running.cancel()
         try await running.value
         #expect(!server.isReady)
@@ -57,9 +59,7 @@ struct EmbeddedNodeTests {
 
     @Test("two unnamed nodes on ephemeral ports get distinct names")
     func names() throws {
-        let servers = try (0..<2).map { _ in
-            try Server(Self.configuration, logger: GrepvineClosureLogger { _ in })
-        }
+        let servers = try (0..<2).map { _ in try Server(Self.configuration) }
         let names = Set(servers.map(\.configuration.node.name))
         #expect(names.count == 2 && !names.contains(""))
     }

@@ -1,58 +1,22 @@
 import GrepvineClient
+import GrepvineTesting
 import GrepvineTransport
 import Testing
-
-@testable import GrepvineServer
 
 /// Tests client-side coordination against three real in-process nodes on ephemeral ports.
 @Suite("Fan-out to real nodes", .timeLimit(.minutes(2)))
 struct OwnerClusterTests {
-    private final class Cluster {
-        private(set) var servers: [Server] = []
-        private var loops: [WorkerThread?] = []
-
-        init(maxValueSize: Int) throws {
-            for number in 1...3 {
-                var configuration = ServerConfiguration()
-                configuration.listenHost = FakeNode.unusedHost()
-                configuration.port = 0
-                configuration.respPort = nil
-                configuration.httpPort = nil
-                configuration.node.name = "n\(number)"
-                configuration.node.cluster = "fan-out"
-                configuration.node.expectedNodes = 3
-                // The first node gets an unreachable seed, so it waits for the others to join.
-                configuration.node.seeds = [servers.first?.address ?? FakeCluster.deadAddress()]
-                configuration.node.limits.maxValueSize = maxValueSize
-                configuration.node.use(gossipPreset: "local")
-                let log = LogWriter(node: "n\(number)", minimum: .error)
-                servers.append(try Server(configuration, log: log))
-            }
-            loops = servers.map { $0.start() }
-        }
-
-        /// Stops a node and waits for its thread to exit.
-        func stop(_ index: Int) {
-            servers[index].stop()
-            loops[index]?.join()
-            loops[index] = nil
-        }
-    }
-
     /// Runs `body` with a client that is connected to all three nodes.
     private func withCluster(
-        maxValueSize: Int = 1000, _ body: (Client, Cluster) async throws -> Void
+        maxValueSize: Int = 1000, _ body: (Client, GrepvineTestCluster) async throws -> Void
     ) async throws {
-        let cluster = try Cluster(maxValueSize: maxValueSize)
-        defer { for index in 0..<3 { cluster.stop(index) } }
-        var configuration = ClientConfiguration(seeds: cluster.servers.map(\.address))
-        configuration.ownerTimeout = .seconds(2)
-        try await withClient(configuration) { client in
-            while await thrown({ try await client.set("warm", [1], consistency: .all) }) != nil {
-                try await Task.sleep(for: .milliseconds(20))
-            }
-            for server in cluster.servers { _ = try await client.settings(of: server.address) }
-            try await body(client, cluster)
+        try await withTestCluster {
+            $0.node.limits.maxValueSize = maxValueSize
+        } body: {
+            let client = try $0.makeClient { $0.ownerTimeout = .seconds(2) }
+            try await client.set("warm", [1], consistency: .all)
+            for address in $0.addresses { _ = try await client.settings(of: address) }
+            try await body(client, $0)
         }
     }
 
@@ -155,7 +119,7 @@ struct OwnerClusterTests {
             for number in 0..<30 {
                 try await client.set(Key("key-\(number)"), "old \(number)", consistency: .all)
             }
-            cluster.stop(1)
+            try await cluster.stop(1)
             for number in 0..<30 {
                 let key = Key("key-\(number)")
                 let old = try await client.get(key, consistency: .quorum)?.text

@@ -28,7 +28,10 @@ enum ImportGraph {
         "Scripting": core.union([
             "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine", "CLua",
         ]),
-        "Server": lowerLayers.union(system).union(nodeModules).union(["COpenSSL", "Dispatch"]),
+        "Server": lowerLayers.union(system).union(nodeModules)
+            .union(["GrepvineClient", "COpenSSL", "Dispatch"]),
+        "Testing": lowerLayers.union(["GrepvineEngine", "GrepvineClient", "GrepvineServer"])
+            .union(["Foundation", "FoundationEssentials"]),
         "Simulation": lowerLayers.union(nodeModules),
         "grepvine": lowerLayers.union(system).union(nodeModules)
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer"])
@@ -75,7 +78,7 @@ struct ImportTests {
         arguments: [
             ("DistCore", "GrepvineGossip"), ("Gossip", "GrepvineSearch"),
             ("Storage", "GrepvineTransport"), ("Transport", "GrepvineServer"),
-            ("Client", "GrepvineServer"), ("Server", "GrepvineClient"), ("Search", "Foundation"),
+            ("Client", "GrepvineServer"), ("Server", "GrepvineTesting"), ("Search", "Foundation"),
             ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
             ("Frontends", "GrepvineServer"),
             ("Client", "GrepvineDataTypes"), ("Transport", "GrepvineDataTypes"),

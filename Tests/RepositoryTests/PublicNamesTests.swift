@@ -14,13 +14,13 @@ struct PublicNamesTests {
         return words[kind + 1]
     }
 
-    @Test("public top-level names begin with Grep or Node, except withClient and withServer")
+    @Test("public top-level names begin with Grep or Node, except the with functions")
     func names() {
         let names = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/") }.flatMap {
             $0.file.lines.compactMap { Self.name(declaredBy: String($0)) }
         }
         #expect(names.contains("GrepvineClient") && names.contains("GrepvineServer"))
         let others = names.filter { !$0.hasPrefix("Grep") && !$0.hasPrefix("Node") }
-        #expect(others.sorted() == ["withClient", "withServer"])
+        #expect(others.sorted() == ["withClient", "withServer", "withTestCluster"])
     }
 }

@@ -173,7 +173,7 @@ final class ServerTLSTests {
             var weak = secure
             weaken(&weak)
             let failure = #expect(throws: Failure.self) { try Server(weak) }
-            #expect(failure?.message.contains("--insecure") == true)
+            #expect(failure?.message.contains("allowsInsecure") == true)
             weak.allowsInsecure = true
             _ = try weak.loadCertificates()
         }

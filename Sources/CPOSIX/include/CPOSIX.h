@@ -111,6 +111,7 @@ grepvine_mutex *grepvine_mutex_create(void);
 void grepvine_mutex_destroy(grepvine_mutex *mutex);
 // Both return 0, or a positive errno value.
 int grepvine_mutex_lock(grepvine_mutex *mutex);
+int grepvine_mutex_try_lock(grepvine_mutex *mutex);
 int grepvine_mutex_unlock(grepvine_mutex *mutex);
 
 /// Nanoseconds since an arbitrary start. On Linux and Darwin they include the time for which the

@@ -9,6 +9,9 @@ extension ClientEventLoop {
         linksByToken[link.token] = link
         link.attemptDeadline = now + configuration.connectTimeout
         wake(at: link.attemptDeadline)
+        if let node = configuration.inProcessNode, node.isAt(link.address) {
+            return connect(link, inProcess: node)
+        }
         if let numeric = SocketAddress(link.address) {
             link.remainingAddresses = [numeric]
             return open(link)
@@ -64,8 +67,11 @@ extension ClientEventLoop {
         }
         if readiness.isReadable || readiness.isHungUp { receive(link, connection) }
         guard link.connection === connection else { return }
-        // A read can complete the TLS handshake, for which the hello waits.
-        if readiness.isWritable || tls != nil && connection.needsFlush { markDirty(link) }
+        // A read can complete the TLS handshake, for which the hello waits. A pipe is also
+        // readable when it has space again.
+        if readiness.isWritable || (tls != nil || connection.isInProcess) && connection.needsFlush {
+            markDirty(link)
+        }
     }
 
     private func finishConnecting(_ link: NodeLink, _ connection: Connection) {
@@ -247,7 +253,7 @@ extension ClientEventLoop {
         if connection.bytesSent > before { link.firstUnsentFanOutID = fanOuts.nextID }
         switch outcome {
         case .done, .withheld: setInterest(link, connection, .read)
-        case .wouldBlock: setInterest(link, connection, [.read, .write])
+        case .wouldBlock: setInterest(link, connection, [.read, connection.writeInterest])
         case .failed: fail(link, failure(of: connection, link, "connection failed while sending"))
         }
     }

@@ -30,6 +30,8 @@ final class ClientEventLoop: @unchecked Sendable {
     /// A copy of `topology` for callers, which group their batches by owner.
     let sharedTopology = Mutex<Topology?>(nil)
     private let stopping = Atomic(false)
+    /// The ID of the latest connection to the node in this process. Any thread may read it.
+    let inProcessConnection = Atomic<UInt64>(0)
 
     // Accessed only by the dispatcher thread.
     var poller: Poller

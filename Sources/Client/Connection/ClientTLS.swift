@@ -18,6 +18,8 @@ struct ClientTLS {
         }
     }
 
+    var certificateName: String? { context.certificateName }
+
     /// Starts TLS on a new connection. While the files are unusable, for example between the
     /// replacement of a key and that of its certificate, their last usable contents apply.
     mutating func start(on connection: Connection, to address: Address, at now: Instant) {

@@ -44,6 +44,8 @@ final class NodeLink {
     @safe @exclusivity(unchecked) var member = NodeID(high: 0, low: 0)
     /// True if the topology places that member in the client's zone.
     var isInOwnZone = false
+    /// True if that member runs in the client's process.
+    var isInProcess = false
     /// True if output must be flushed at the end of this event loop iteration.
     @safe @exclusivity(unchecked) var isDirty = false
 

@@ -94,14 +94,19 @@ extension ClientEventLoop {
         for link in links.values where link.state == .ready {
             guard let node = link.node else { continue }
             link.membership = Self.membership(of: topology.member(node))
-            // The lower address wins, so that the result does not depend on hash order.
-            if let other = ready[node], other.address < link.address { continue }
+            // A pipe wins, and then the lower address, so that hash order does not matter.
+            if let other = ready[node], link.connection?.isInProcess != true,
+                other.connection?.isInProcess == true || other.address < link.address
+            {
+                continue
+            }
             ready[node] = link
         }
         memberLinks = topology.members.map { member in
             let link = ready[member.id] ?? link(to: member.address)
             (link.member, link.membership) = (member.id, Self.membership(of: member))
             link.isInOwnZone = member.zone == configuration.zone
+            link.isInProcess = configuration.inProcessNode?.isAt(link.address) == true
             return link
         }
         if hasOutsideConnection { wake(at: now) }

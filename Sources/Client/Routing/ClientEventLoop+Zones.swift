@@ -21,10 +21,14 @@ extension ClientEventLoop {
     /// commands keep the topology's order, because the first owner proposes them.
     func coordinators(among owners: ArraySlice<UInt16>, for call: PendingCall) -> ArraySlice<UInt16>
     {
-        guard configuration.zone != nil else { return owners }
+        guard configuration.zone != nil || configuration.inProcessNode != nil else { return owners }
         if case .atomic = call.request { return owners }
         let local = owners.filter { memberLinks[Int($0)].isInOwnZone }
-        return (isConfinedToZone(call) ? local : local + owners.filter { !local.contains($0) })[...]
+        var order = isConfinedToZone(call) ? local : local + owners.filter { !local.contains($0) }
+        if let own = order.firstIndex(where: { memberLinks[Int($0)].isInProcess }) {
+            order.insert(order.remove(at: own), at: 0)
+        }
+        return order[...]
     }
 }
 

@@ -7,9 +7,11 @@ struct OwnerContactOrder {
 
     init(_ links: [NodeLink]) { (self.links, ids) = (links, links.map(\.member)) }
 
-    /// Keeps the order of `links`, but starts with the owners in the client's zone.
+    /// Keeps the order of `links`, but starts with the owner in the client's process and then
+    /// those in its zone.
     init(ownZoneFirst links: [NodeLink]) {
-        self.init(links.filter(\.isInOwnZone) + links.filter { !$0.isInOwnZone })
+        let zoned = links.filter(\.isInOwnZone) + links.filter { !$0.isInOwnZone }
+        self.init(zoned.filter(\.isInProcess) + zoned.filter { !$0.isInProcess })
     }
 }
 

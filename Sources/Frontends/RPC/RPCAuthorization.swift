@@ -58,6 +58,12 @@ struct RPCAuthorization {
         return nil
     }
 
+    /// Returns whether `authorize` would allow a get of the key, and has no rate limit to count.
+    func mayGet(_ key: Key) -> Bool {
+        caller.isUnrestricted
+            || key.bytes.withUnsafeBytes { caller.fastPath.gettable.contains($0.bytes) }
+    }
+
     private mutating func refusal(of request: Request, clock: UInt64, node: inout Node) -> Failure?
     {
         let other = CommandRule.administrative("grepvine|atomic")

@@ -69,6 +69,9 @@ package struct RPCSession {
     /// Whether the handshake has admitted a client or a peer.
     package private(set) var isAuthenticated = false
 
+    /// Returns whether a get of the key certainly passes the checks of this connection.
+    package func mayGet(_ key: Key) -> Bool { state == .client && authorization.mayGet(key) }
+
     /// Applies a change of the users and tokens. Returns false if the connection must close.
     package mutating func revalidate(node: inout Node) -> Bool {
         guard !authorization.revalidate(node: &node) else { return true }

@@ -20,6 +20,29 @@ extension Server {
     /// a checkpoint, so waiting lets one checkpoint cover many such files.
     private static let checkpointInterval = Duration.seconds(2)
 
+    /// Loads or creates the node's identity, with a boot epoch (the number of this run) above all
+    /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
+    /// ID is derived from the cluster and node names.
+    static func loadState(
+        _ file: StateFile?, _ configuration: NodeConfiguration, now: MonotonicAndWallTime
+    ) throws(DataDirectoryError) -> PersistedNodeState {
+        let started = UInt64(max(1, now.wall.milliseconds))
+        let persisted = try file?.read()
+        if let file, let cluster = persisted?.topology?.cluster, cluster != configuration.cluster {
+            throw DataDirectoryError(
+                description: "\(file.directory) belongs to the cluster '\(cluster)', not"
+                    + " '\(configuration.cluster)'; start with --cluster \(cluster) or with"
+                    + " another directory")
+        }
+        var state =
+            persisted?.topology == nil
+            ? PersistedNodeState(
+                id: .derived(cluster: configuration.cluster, name: configuration.name),
+                bootEpoch: 0) : persisted!
+        state.bootEpoch = max((persisted?.bootEpoch ?? 0) + 1, started)
+        return state
+    }
+
     /// Writes appended records to the WAL. Must be called before any output is sent. On failure it
     /// returns false and stops the node, so that the unwritten records are never acknowledged.
     func writeWAL() -> Bool {
@@ -199,7 +222,7 @@ extension Server {
     /// favour of records that may never have reached the disk.
     func closeWAL() {
         guard let wal = writeAheadLog else { return }
-        if writeWAL() {
+        if !isKilled, writeWAL() {
             let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: failure == nil)
             let removed = obsolete.map { ($0, wal.release($0)) }
             _ = diskThread?.post(

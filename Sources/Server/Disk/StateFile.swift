@@ -64,6 +64,9 @@ final class StateFile {
 
     deinit { close(lock) }
 
+    /// Lets another node use the directory.
+    func unlock() { flock(lock, LOCK_UN) }
+
     /// Reads the state, or returns nil if the file does not exist. A corrupt file is an error,
     /// because guessing could give two nodes the same identity.
     func read() throws(DataDirectoryError) -> PersistedNodeState? {

@@ -10,7 +10,7 @@ package final class DatagramSocket {
     package static let maxDatagramSize = 2048
     private static let batchSize = Int(grepvine_datagram_batch)
 
-    package let descriptor: Int32
+    package private(set) var descriptor: Int32
     /// The address that the socket is bound to, with the actual port if port 0 was requested.
     package let local: SocketAddress
     /// The number of incoming datagrams dropped for exceeding `maxDatagramSize`.
@@ -32,7 +32,13 @@ package final class DatagramSocket {
         local = try Socket.localAddress(of: descriptor)
     }
 
-    deinit { grepvine_close(descriptor) }
+    deinit { close() }
+
+    /// Frees the port.
+    package func close() {
+        if descriptor >= 0 { grepvine_close(descriptor) }
+        descriptor = -1
+    }
 
     /// Receives up to 32 datagrams and calls `body` for each that is not oversized. Returns the
     /// number received, or 0 if none is pending. The bytes are valid only inside `body`.

@@ -20,6 +20,8 @@ struct Listeners {
         )
     }
 
+    func close() { for listener in [rpc, resp, http] { listener?.close() } }
+
     private static func listener(
         _ host: String, _ port: UInt16?
     ) throws(SocketError) -> Listener? {

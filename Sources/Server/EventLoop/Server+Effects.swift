@@ -103,13 +103,18 @@ extension Server {
         case .credentials(let task): credentialThread.post(task, name: configuration.node.name)
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
-        case .shutDown: beginShutdown()
+        case .shutDown:
+            hasLeft = true
+            beginShutdown()
         }
     }
 
     private func reply(_ response: Response, _ id: RequestID) {
         if lastRepliedSession?.id != id.session { lastRepliedSession = sessions[id.session] }
-        guard let session = lastRepliedSession else { return }
+        guard let session = lastRepliedSession else {
+            if id.session == Self.departureSession { handleDepartureReply(response) }
+            return
+        }
         session.deliver(response, id.number, node: &node)
         markDirty(session)
     }

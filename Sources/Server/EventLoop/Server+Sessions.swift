@@ -233,7 +233,7 @@ extension Server {
         if session.shouldReadSocket || mayReadAhead(of: session), !session.isHalfClosed {
             interest.insert(.read)
         }
-        if wantsToWrite { interest.insert(.write) }
+        if wantsToWrite { interest.insert(session.connection.writeInterest) }
         guard interest != session.interest else { return }
         session.interest = interest
         try? poller.modify(session.connection.descriptor, token: session.id, interest: interest)
@@ -257,6 +257,7 @@ extension Server {
     func closeSession(_ session: ServerSession) {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         lastRepliedSession = nil
+        if let id = session.inProcessID { inProcessSessions[id] = nil }
         readAhead -= session.readAhead
         node.context.replies.budget.unsentBytes -= session.budgetedOutput
         session.budgetedOutput = 0
@@ -298,6 +299,7 @@ extension Server {
         updateProcessMetrics()
         updateDiskMetrics()
         refreshCertificates()
+        exportMetrics()
         if let resumeTime = acceptResumeTime, resumeTime <= now.instant, stopDeadline == nil {
             acceptResumeTime = nil
             watchListeners(.read)

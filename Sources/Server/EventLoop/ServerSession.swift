@@ -63,6 +63,8 @@ final class ServerSession {
     @exclusivity(unchecked) var admissionDeadline: Instant?
     /// When the connection is closed unless it has logged in.
     var loginDeadline: Instant?
+    /// The ID by which a client in this process refers to the connection.
+    var inProcessID: UInt64?
     /// When an HTTP connection was accepted.
     private var acceptTime: Instant?
 
@@ -149,6 +151,9 @@ final class ServerSession {
     func isAuthenticated(node: inout Node) -> Bool {
         resp?.hasIdentity(node: &node) ?? rpc?.isAuthenticated ?? http?.isAuthenticated ?? true
     }
+
+    /// Returns whether an RPC client may read the key without a request.
+    func mayGet(_ key: Key) -> Bool { !isClosing && rpc?.mayGet(key) == true }
 
     /// Tells an RPC client of a changed topology. Returns whether there is new output.
     func announceTopology(of node: borrowing Node) -> Bool {

@@ -40,7 +40,11 @@ struct NodeCertificates: Sendable {
     }
 
     func identity(of connection: Connection) -> CertificateIdentity? {
-        connection.peerName.map { $0 == nodeName ? .node : .user($0) }
+        identity(named: connection.peerName)
+    }
+
+    func identity(named name: String?) -> CertificateIdentity? {
+        name.map { $0 == nodeName ? .node : .user($0) }
     }
 
     private static func load(

@@ -6,6 +6,7 @@ import GrepvineTransport
 extension ServerConfiguration {
     var requiresTLS: Bool { tls != nil && (tlsMode ?? .require) == .require }
     var authenticatesClients: Bool { requiresAuthentication ?? requiresTLS }
+    private var useDirectory: String { term("pass --tls-dir DIR", "set tlsDirectory") }
 
     /// Reads the certificates, if any are configured.
     ///
@@ -14,16 +15,17 @@ extension ServerConfiguration {
         if let tlsMode, tls == nil {
             throw Failure(
                 .badRequest,
-                "--tls \(tlsMode.rawValue) needs certificates; create them with `grepvine certs"
-                    + " create DIR --hosts HOST,...` and pass --tls-dir DIR")
+                "\(term("--tls", "tlsMode")) \(tlsMode.rawValue) needs certificates; create them"
+                    + " with `grepvine certs create DIR --hosts HOST,...` and \(useDirectory)")
         }
         let certificates = try tls.map { try NodeCertificates($0, self) }
         if !allowsInsecure, let missing = try missingProtection() {
             throw Failure(
                 .badRequest,
                 "refusing to listen on \(listenHost) without \(missing). Create certificates and"
-                    + " a gossip key with `grepvine certs create DIR --hosts HOST,...` and pass"
-                    + " --tls-dir DIR, or pass --insecure if everyone on the network is trusted")
+                    + " a gossip key with `grepvine certs create DIR --hosts HOST,...` and"
+                    + " \(useDirectory), or \(term("pass --insecure", "set allowsInsecure")) if"
+                    + " everyone on the network is trusted")
         }
         return certificates
     }
@@ -33,7 +35,9 @@ extension ServerConfiguration {
         let addresses = try Resolver.resolve(Address(host: listenHost, port: port))
         guard addresses.contains(where: { !$0.address.isLoopback }) else { return nil }
         var missing: [String] = []
-        if !requiresTLS { missing.append(tls == nil ? "TLS" : "--tls require") }
+        if !requiresTLS {
+            missing.append(tls == nil ? "TLS" : term("--tls require", "tlsMode require"))
+        }
         if !authenticatesClients { missing.append("authentication") }
         let keyring = dataDirectory.map { KeyringFile(directory: $0, fsync: fsync) }
         if try (gossipEncryption ?? .require) != .require

@@ -4,6 +4,8 @@ import GrepvineDistCore
 /// A non-blocking TCP connection with an input and an output buffer. It reads and writes only when
 /// asked. Parsing, and deciding when to disconnect a slow peer, are up to the caller.
 ///
+/// Within one process a `MemoryPipe` can take the place of the socket.
+///
 /// With TLS the buffers, the byte counts and the stream offsets all refer to plaintext.
 package final class Connection {
     /// The result of one read from the socket. `failed` carries the errno value.
@@ -69,6 +71,7 @@ package final class Connection {
     @exclusivity(unchecked) private var tls: TLSStream?
     /// The context to use if the first byte from the peer begins a TLS handshake.
     private var offeredTLS: TLSContext?
+    @exclusivity(unchecked) private var pipe: MemoryPipe?
 
     /// Takes ownership of an accepted socket.
     package init(
@@ -79,6 +82,15 @@ package final class Connection {
         self.inputLimit = inputLimit
         self.outputLimit = outputLimit
         isConnecting = false
+    }
+
+    /// Takes ownership of one end of a pipe.
+    package convenience init(_ pipe: MemoryPipe, inputLimit: Int, outputLimit: Int) {
+        let nowhere = SocketAddress(grepvine_address(high: 0, low: 0, scope: 0, port: 0, family: 4))
+        self.init(
+            AcceptedSocket(descriptor: pipe.descriptor, peer: nowhere), inputLimit: inputLimit,
+            outputLimit: outputLimit)
+        self.pipe = pipe
     }
 
     /// A TCP maximum segment size (MSS), in bytes, that fits the path MTU of nearly every network.
@@ -126,6 +138,7 @@ package final class Connection {
     /// are coming, the buffer is sized for them, up to `inputLimit`.
     package func fill(expecting expected: Int = 0) -> FillResult {
         let allowed = inputLimit - input.count
+        if let pipe { return fill(from: pipe, atMost: allowed) }
         guard allowed > 0 else { return .full }
         if involvesTLS { return fillTLS(size: min(allowed, max(Self.readSize, expected))) }
         let space = input.prepare(min(allowed, max(Self.readSize, expected)))
@@ -154,6 +167,7 @@ package final class Connection {
     ///
     /// - Parameter end: A stream offset, as in `outputEnd`. Bytes from this offset on are withheld.
     package func flush(upTo end: UInt64 = .max) -> FlushResult {
+        if let pipe { return flush(to: pipe, upTo: end) }
         if involvesTLS { return flushTLS(upTo: end) }
         let pending = output.readable
         guard pending.count > 0 else { return .done }
@@ -183,6 +197,7 @@ package final class Connection {
     /// Shuts down the sending side of the socket (half-close). Reading remains possible.
     package func finishSending() {
         guard descriptor >= 0 else { return }
+        if let pipe { return pipe.finishSending() }
         tls?.finishSending()
         grepvine_shutdown_sending(descriptor)
     }
@@ -192,8 +207,35 @@ package final class Connection {
         guard descriptor >= 0 else { return }
         tls?.finishSending()
         involvesTLS = false
-        grepvine_close(descriptor)
-        descriptor = -1
+        if let pipe { pipe.close() } else { grepvine_close(descriptor) }
+        (descriptor, pipe) = (-1, nil)
+    }
+}
+
+/// Connections within one process.
+extension Connection {
+    /// Whether a pipe takes the place of the socket.
+    package var isInProcess: Bool { pipe != nil }
+
+    /// The event to poll for after `flush` has returned `.wouldBlock`. A pipe reports free space as
+    /// readability, so call `fill` before flushing it again.
+    package var writeInterest: PollInterest { isInProcess ? .read : .write }
+
+    private func fill(from pipe: MemoryPipe, atMost allowed: Int) -> FillResult {
+        let result = pipe.read(into: &received, atMost: allowed)
+        if case .read(let count) = result { bytesReceived &+= UInt64(count) }
+        return result
+    }
+
+    private func flush(to pipe: MemoryPipe, upTo end: UInt64) -> FlushResult {
+        if received.count < inputLimit { pipe.resumeReading() }
+        guard !unsent.isEmpty else { return .done }
+        let count = Int(min(UInt64(unsent.count), end - min(end, bytesSent)))
+        guard let sent = pipe.write(UnsafeRawBufferPointer(rebasing: unsent.readable[..<count]))
+        else { return .failed(EPIPE) }
+        unsent.consume(sent)
+        bytesSent += UInt64(sent)
+        return sent < count ? .wouldBlock : unsent.isEmpty ? .done : .withheld
     }
 }
 

@@ -1,5 +1,6 @@
 import CPOSIX
 package import GrepvineDistCore
+import Synchronization
 
 /// The file descriptor and remote address of a newly accepted TCP connection.
 package struct AcceptedSocket: Sendable {
@@ -12,6 +13,7 @@ package final class Listener: Sendable {
     package let descriptor: Int32
     /// The address that the socket is bound to, with the actual port if port 0 was requested.
     package let local: SocketAddress
+    private let isClosed = Atomic(false)
 
     /// Binds to `address` and listens. Resolving a host name may block. With port 0, the system
     /// chooses a port.
@@ -24,7 +26,12 @@ package final class Listener: Sendable {
         local = try Socket.localAddress(of: descriptor)
     }
 
-    deinit { grepvine_close(descriptor) }
+    deinit { close() }
+
+    /// Frees the port. The listener must not be used afterwards.
+    package func close() {
+        if !isClosed.exchange(true, ordering: .relaxed) { grepvine_close(descriptor) }
+    }
 
     /// Accepts the next connection, or returns nil if none is pending.
     package func accept() throws(SocketError) -> AcceptedSocket? {

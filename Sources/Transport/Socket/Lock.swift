@@ -18,6 +18,9 @@ package final class Lock: @unchecked Sendable {
         precondition(code == 0, "pthread_mutex_lock: \(code)")
     }
 
+    /// Takes the lock if it is free, and returns whether it did.
+    package func tryLock() -> Bool { grepvine_mutex_try_lock(mutex) == 0 }
+
     package func unlock() {
         let code = grepvine_mutex_unlock(mutex)
         precondition(code == 0, "pthread_mutex_unlock: \(code)")

@@ -69,7 +69,7 @@ package final class TLSContext: @unchecked Sendable {
                 file: file,
                 reason: "not a valid \(role) certificate under \(configuration.caFile): \(reason)")
         }
-        let found = Self.commonName(of: SSL_CTX_get0_certificate(pointer))
+        let found = certificateName
         guard found == name else {
             throw TLSError(
                 file: file,
@@ -78,6 +78,9 @@ package final class TLSContext: @unchecked Sendable {
         }
         return expiry
     }
+
+    /// The common name of this certificate; nil if there is none.
+    package var certificateName: String? { Self.commonName(of: SSL_CTX_get0_certificate(pointer)) }
 
     /// Whether this certificate is valid for `host`, a DNS name or an IP address.
     package func covers(host: String) -> Bool {

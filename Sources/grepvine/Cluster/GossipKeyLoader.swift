@@ -27,21 +27,10 @@ enum GossipKeyLoader {
     static func readKeys(_ path: RawArgument, _ console: Console) throws(CommandError)
         -> [SecretKey]
     {
-        let text = String(decoding: try console.readFile(path), as: UTF8.self)
-        var keys: [SecretKey] = []
-        for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false)
-            .enumerated()
-        {
-            let trimmedLine = line.trimmed
-            if trimmedLine.isEmpty || trimmedLine.hasPrefix("#") { continue }
-            guard let key = SecretKey(text: trimmedLine) else {
-                throw CommandError(
-                    "\(path): line \(index + 1): invalid key; expected 32 bytes in base64"
-                        + " or hexadecimal")
-            }
-            keys.append(key)
+        let bytes = try console.readFile(path)
+        do { return try SecretKey.keys(inFile: bytes, named: "\(path)") } catch {
+            throw CommandError(error.message)
         }
-        return keys
     }
 
     /// Reads one key from an argument: `@FILE`, `-` for standard input, or the key itself.

@@ -37,13 +37,8 @@ extension ServerConfiguration {
     init(_ values: ResolvedSettings) throws(CommandError) {
         self.init(common: values)
         isNamedByHost = values["name"]?.origin == .defaultValue
-        // A node without seeds that proxies Redis commands can advertise loopback, because its
-        // clients keep to the address that they connected to.
-        let hasExplicitAdvertise = values["advertise"].map { $0.origin != .defaultValue } ?? false
-        if Self.wildcardAddresses.contains(listenHost), !hasExplicitAdvertise, node.seeds.isEmpty,
-            node.respMode == .proxy
-        {
-            advertisedHost = listenHost == "::" ? "::1" : "127.0.0.1"
+        if values["advertise"]?.origin ?? .defaultValue == .defaultValue {
+            advertiseLoopbackIfAlone()
         }
         tls = try Self.certificateFiles(values)
         try check()
@@ -53,6 +48,7 @@ extension ServerConfiguration {
     /// to the property named in the setting table.
     init(common values: ResolvedSettings) {
         self.init()
+        isFromFlags = true
         node.scriptEngine = values.text("scripting") == "on" ? .lua : nil
         node.use(gossipPreset: values.text("gossip-preset"))
         for setting in values.settings {
@@ -81,32 +77,9 @@ extension ServerConfiguration {
         return TLSConfiguration(caFile: ca, certificateFile: certificate, keyFile: key)
     }
 
-    private static let wildcardAddresses = ["0.0.0.0", "::"]
-
     /// Validates the constraints that involve more than one setting.
     private func check() throws(CommandError) {
-        let ports = [("--port", port), ("--resp-port", respPort), ("--http-port", httpPort)]
-            .compactMap { flag, port in port.map { (flag, $0) } }.filter { $0.1 != 0 }
-        for (index, later) in ports.enumerated().dropFirst() {
-            guard let earlier = ports[..<index].first(where: { $0.1 == later.1 }) else { continue }
-            throw CommandError(
-                "\(earlier.0) and \(later.0) are both \(later.1); the ports must differ")
-        }
-        if node.expectedNodes != nil, node.seeds.isEmpty {
-            throw CommandError("--expect requires --seeds")
-        }
-        if Self.wildcardAddresses.contains(listenHost),
-            advertisedHost == nil || advertisedHost == listenHost
-        {
-            throw CommandError(
-                "--listen \(listenHost) is a wildcard address; use --advertise HOST to"
-                    + " set the address at which others reach this node")
-        }
-        if let advertisedHost, Self.wildcardAddresses.contains(advertisedHost) {
-            throw CommandError(
-                "--advertise \(advertisedHost) is a wildcard address; use a specific"
-                    + " address of this machine")
-        }
+        do { try validateCombinations() } catch { throw CommandError(error.message) }
         if node.gossip.probeTimeout * 2 > node.gossip.probeInterval {
             throw CommandError(
                 "--gossip-probe-timeout (\(DurationFormat.text(node.gossip.probeTimeout)))"

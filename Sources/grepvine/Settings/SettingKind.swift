@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineServer
 import GrepvineTransport
 
 /// The type of a setting's value, which determines its syntax and valid range.
@@ -146,7 +147,7 @@ indirect enum SettingKind: Hashable, Sendable {
         case .duration(let range): DurationFormat.parse(part).map(range.contains) ?? false
         case .choice(let choices): choices.contains(part.lowercased())
         case .percentage: PercentFormat.parse(part) != nil
-        case .host: AddressFormat.isHost(part)
+        case .host: Address.isValid(host: part)
         case .address(let port): AddressFormat.parse(part, port: port) != nil
         case .secretKey: SecretKey(text: part) != nil
         case .list(let kind), .repeated(let kind): kind.accepts(part)

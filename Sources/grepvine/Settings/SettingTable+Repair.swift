@@ -7,36 +7,39 @@ extension Setting {
 
     static let repair: [Setting] = [
         Setting(
-            key: "hints.memory", .bytes(0...(1 << 40)), to: \.node.hints.memory, .limits,
+            key: "hints.memory", .bytes(ServerConfiguration.hintMemoryRange),
+            to: \.node.hints.memory, .limits,
             for: nodes,
             "Memory limit for hinted handoff (writes kept for unavailable replicas). Writes that "
                 + "do not fit are left to anti-entropy repair."),
         Setting(
-            key: "hints.memoryPerNode", .bytes(0...(1 << 40)), to: \.node.hints.memoryPerNode,
+            key: "hints.memoryPerNode", .bytes(ServerConfiguration.hintMemoryRange),
+            to: \.node.hints.memoryPerNode,
             .limits,
             for: nodes,
             "Memory limit for the hints (missed writes) kept for any one replica."),
         Setting(
-            key: "hints.age", .duration(.seconds(1)...(.seconds(30 * 86_400))),
+            key: "hints.age", .duration(ServerConfiguration.hintAgeRange),
             to: \.node.hints.maxAge, .limits, for: nodes,
             "How long to keep an undelivered hint (a write that a replica missed) before leaving "
                 + "it to anti-entropy repair."),
         Setting(
-            key: "repair.interval", .duration(.milliseconds(100)...(.seconds(600))),
+            key: "repair.interval", .duration(ServerConfiguration.repairIntervalRange),
             to: \.node.repair.interval, .cluster, for: nodes,
             "Minimum interval between anti-entropy comparisons with each other replica. While "
                 + "nothing differs it doubles, up to ten minutes."),
         Setting(
-            key: "repair.bandwidth", .bytes((64 << 10)...(1 << 34)), to: \.node.repair.bandwidth,
+            key: "repair.bandwidth", .bytes(ServerConfiguration.repairBandwidthRange),
+            to: \.node.repair.bandwidth,
             .limits, for: nodes,
             "Maximum bytes per second that this node fetches for anti-entropy repair."),
         Setting(
-            key: "repair.purge", .duration(.milliseconds(100)...(.seconds(86_400))),
+            key: "repair.purge", .duration(ServerConfiguration.purgeIntervalRange),
             to: \.node.repair.purgeInterval, .cluster, for: nodes,
             "How often to purge tombstones (deletion markers) that all replicas have. Purging "
                 + "waits for unavailable replicas unless tombstones take too much memory."),
         Setting(
-            key: "repair.scrub", .duration(.seconds(60)...(.seconds(30 * 86_400))),
+            key: "repair.scrub", .duration(ServerConfiguration.scrubIntervalRange),
             to: \.node.repair.scrubInterval, .storage, for: nodes,
             "Period over which the node verifies the checksums of all its data once, to detect "
                 + "corruption."),

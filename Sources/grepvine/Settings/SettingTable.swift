@@ -74,7 +74,8 @@ extension Setting {
             "Addresses of nodes to contact to join the cluster. Without seeds, the node forms a "
                 + "single-node cluster at once."),
         Setting(
-            key: "expect", .integer(1...1000), to: \.node.expectedNodes, .cluster,
+            key: "expect", .integer(ServerConfiguration.expectedNodesRange),
+            to: \.node.expectedNodes, .cluster,
             for: serveCommands,
             "Form a new cluster once this many nodes see one another. Without it a node with "
                 + "seeds only joins."),
@@ -137,13 +138,15 @@ extension Setting {
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "
                 + "marked incomplete. Default: no limit."),
         Setting(
-            key: "grep.maxConcurrent", .integer(1...10_000), to: \.node.limits.maxConcurrentGreps,
+            key: "grep.maxConcurrent", .integer(ServerConfiguration.grepsRange),
+            to: \.node.limits.maxConcurrentGreps,
             .limits,
             for: nodes,
             "Maximum grep queries that this node coordinates at once and, separately, searches of "
                 + "its own data running or queued. Further ones are rejected as overloaded."),
         Setting(
-            key: "max.memory", .bytes((16 << 20)...(1 << 46)), to: \.node.limits.maxMemory, .limits,
+            key: "max.memory", .bytes(ServerConfiguration.memoryRange), to: \.node.limits.maxMemory,
+            .limits,
             for: nodes,
             "Memory limit for data and indexes. --eviction selects the behaviour at this limit. "
                 + "In a container with a memory limit, the default is half of that limit."),
@@ -173,11 +176,12 @@ extension Setting {
             key: "ingest.rate", .integer(0...1_000_000), to: \.node.ingest.rate, .limits,
             for: nodes, "Maximum ingest requests per second on this node; 0 is no limit."),
         Setting(
-            key: "max.connections", .integer(1...1_000_000), to: \.maxConnections, .limits,
+            key: "max.connections", .integer(ServerConfiguration.connectionsRange),
+            to: \.maxConnections, .limits,
             for: nodes,
             "Maximum number of client connections, over all ports."),
         Setting(
-            key: "client.timeout", .duration(.milliseconds(100)...(.seconds(3600))),
+            key: "client.timeout", .duration(ServerConfiguration.clientTimeoutRange),
             to: \.clientTimeout, .limits, for: nodes,
             "Time that a client may take to finish sending a request or to read its replies "
                 + "before it is disconnected."),

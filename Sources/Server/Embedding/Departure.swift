@@ -1,0 +1,78 @@
+import GrepvineDistCore
+
+/// The decisions of a node that has been asked to leave its cluster: when to propose the leave,
+/// and when to give up.
+struct Departure {
+    /// A party that waits for the leave.
+    struct Request {
+        let timeout: Duration
+        let deadline: Instant
+        /// The caller of `leave`; nil if the node is shutting down and stops in any case.
+        let caller: CheckedContinuation<Void, any Error>?
+    }
+
+    /// The action that the server must take next.
+    enum Step {
+        case wait
+        case propose
+        case stop
+        case fail([Request], Failure)
+    }
+
+    private static let retryInterval = Duration.milliseconds(200)
+
+    private(set) var requests: [Request] = []
+    private var nextProposal = Instant.start
+    private var isAwaitingReply = false
+    /// Whether a topology has listed the node as leaving.
+    private var hasBegun = false
+    private var refusal: Failure?
+
+    mutating func add(_ request: Request) {
+        if requests.isEmpty { (hasBegun, refusal) = (false, nil) }
+        requests.append(request)
+    }
+
+    /// Returns the next step. `state` is the node's state in its topology, or nil if it has left.
+    mutating func advance(state: Member.State?, now: Instant) -> Step {
+        guard !requests.isEmpty else { return .wait }
+        let expired = requests.filter { $0.deadline <= now }
+        // A node that has left serves its clients a little longer, and then stops by itself.
+        guard let state else { return expired.isEmpty ? .wait : .stop }
+        if state == .leaving {
+            hasBegun = true
+        } else if hasBegun {
+            return .fail(takeRequests(), Failure(.conflict, "the leave was aborted"))
+        }
+        if let first = expired.first {
+            requests.removeAll { $0.deadline <= now }
+            return .fail(expired, timeoutFailure(after: first.timeout))
+        }
+        guard !hasBegun, !isAwaitingReply, nextProposal <= now else { return .wait }
+        isAwaitingReply = true
+        return .propose
+    }
+
+    /// Handles the answer to a proposal. Another rebalance ends and a council can regain its
+    /// majority, so those refusals are retried.
+    mutating func handleReply(_ failure: Failure?, now: Instant) -> Step {
+        (isAwaitingReply, nextProposal, refusal) = (false, now + Self.retryInterval, failure)
+        guard let failure, ![.conflict, .timedOut, .unavailable].contains(failure.code) else {
+            return .wait
+        }
+        return .fail(takeRequests(), failure)
+    }
+
+    mutating func takeRequests() -> [Request] {
+        defer { requests = [] }
+        return requests
+    }
+
+    private func timeoutFailure(after timeout: Duration) -> Failure {
+        let detail =
+            hasBegun ? "its partitions are still moving" : refusal?.message ?? "no decision yet"
+        return Failure(
+            .timedOut, "the node has not left within \(timeout): \(detail)",
+            isDefinite: !hasBegun && !isAwaitingReply && refusal?.isDefinite == true)
+    }
+}

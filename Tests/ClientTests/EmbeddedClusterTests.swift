@@ -1,0 +1,98 @@
+import GrepvineTesting
+import Testing
+
+@Suite("Clusters of embedded nodes", .timeLimit(.minutes(2)))
+struct EmbeddedClusterTests {
+    private static let keys = (0..<50).map { Key("key-\($0)") }
+
+    private func fill(_ client: Client) async throws {
+        for key in Self.keys { try await client.set(key, "v", consistency: .all) }
+    }
+
+    @Test("a leave that would lose replicas is refused, and the node keeps running")
+    func refusedLeave() async throws {
+        try await withTestCluster { cluster in
+            let failure = await thrown { try await cluster.removeNode(0) }
+            #expect(failure?.code == .badRequest)
+            #expect(failure?.message.contains("2 of the 3 replicas") == true)
+            try await fill(cluster.client)
+        }
+    }
+
+    @Test("nodes whose tasks are cancelled together hand over in turn, and the last ones stop")
+    func leaveOnShutdown() async throws {
+        try await withTestCluster(nodes: 1) {
+            $0.node.replicas = 1
+        } body: { cluster in
+            let first = cluster.servers[0]
+            try await fill(cluster.client)
+            var configuration = first.configuration
+            (configuration.port, configuration.node.seeds) = (0, [first.address])
+            configuration.shutdown = .leave(timeout: .seconds(60))
+            let servers = try ["a", "b"].map { name in
+                configuration.node.name = name
+                return try Server(configuration)
+            }
+            let tasks = servers.map { server in Task { try await server.run() } }
+            defer { for task in tasks { task.cancel() } }
+            for try await case .topologyChanged(let topology) in first.events
+            where topology.members == ["a", "b", "node-0"] && !topology.isRebalancing { break }
+            for task in tasks { task.cancel() }
+            for task in tasks { try await task.value }
+            #expect(try await cluster.client.topology().members.map(\.name) == ["node-0"])
+            #expect(try await cluster.client.get(Self.keys).count == Self.keys.count)
+        }
+    }
+
+    @Test("a node that cannot leave on shutdown logs the reason and stops")
+    func leaveFails() async throws {
+        let events = Journal<GrepvineLogEvent>()
+        var configuration = ServerConfiguration()
+        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.shutdown = .leave(timeout: .seconds(600))
+        configuration.hooks.logger = GrepvineClosureLogger { events.add($0) }
+        try await withServer(configuration) { _ in }
+        #expect(events.all.map(\.name).suffix(2) == ["leave-failed", "stopped"])
+    }
+
+    @Test("persistent nodes keep their data when all are killed")
+    func killAll() async throws {
+        try await withTestCluster(persistent: true) { cluster in
+            try await fill(cluster.client)
+            try await cluster.kill(0, 1, 2)
+            try await cluster.restart(0, 1, 2)
+            #expect(try await cluster.makeClient().get(Self.keys).count == Self.keys.count)
+        }
+    }
+
+    @Test("a node without a disk recovers its keys, and events report its failure and return")
+    func restartInMemory() async throws {
+        try await withTestCluster { cluster in
+            try await fill(cluster.client)
+            var events = cluster.servers[0].events.makeAsyncIterator()
+            func wait(for liveness: Set<GrepvineMember.Liveness>) async throws {
+                while true {
+                    let event = try #require(try await events.next())
+                    guard case .memberChanged(let member) = event else { continue }
+                    if member.name == "node-2", liveness.contains(member.liveness) { return }
+                }
+            }
+            try await wait(for: [.alive])
+            try await cluster.kill(2)
+            try await wait(for: [.suspect, .dead])
+            try await cluster.restart(2)
+            try await wait(for: [.alive])
+            #expect(try await cluster.servers[2].metrics().keys == Self.keys.count)
+            #expect(await thrown { try await cluster.stop(3) }?.code == .badRequest)
+        }
+    }
+
+    @Test("an added node receives replicas")
+    func addNode() async throws {
+        try await withTestCluster(nodes: 1) { cluster in
+            try await fill(cluster.client)
+            let number = try await cluster.addNode()
+            #expect(try await cluster.servers[number].metrics().keys == Self.keys.count)
+        }
+    }
+}

@@ -1,0 +1,151 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineServer
+
+@Suite("The host's view of an embedded node", .timeLimit(.minutes(2)))
+struct EmbeddingTests {
+    private static var configuration: ServerConfiguration {
+        var configuration = ServerConfiguration()
+        (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
+        configuration.node.name = "n"
+        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        return configuration
+    }
+
+    /// A recorder that keeps the current value of each metric.
+    private final class Recorder: GrepvineMetricsRecorder, @unchecked Sendable {
+        // Sendable: `values` is guarded by the lock.
+        private let lock = Lock()
+        private var values: [String: Double] = [:]
+
+        subscript(name: String) -> Double? { lock.withLock { values[name] } }
+
+        func makeCounter(_ name: String, labels: [(String, String)]) -> @Sendable (Int64) -> Void {
+            { amount in self.lock.withLock { self.values[name, default: 0] += Double(amount) } }
+        }
+
+        func makeGauge(_ name: String, labels: [(String, String)]) -> @Sendable (Double) -> Void {
+            { value in self.lock.withLock { self.values[name] = value } }
+        }
+
+        func makeTimer(_ name: String, labels: [(String, String)]) -> @Sendable (Duration) -> Void {
+            { _ in }
+        }
+    }
+
+    @Test("an invalid setting is rejected with its name")
+    func validation() {
+        let mistakes: [(String, (inout ServerConfiguration) -> Void)] = [
+            ("node.expectedNodes requires", { $0.node.expectedNodes = 3 }),
+            ("node.replicas is 0", { $0.node.replicas = 0 }),
+            ("node.limits.maxMemory is 1024", { $0.node.limits.maxMemory = 1024 }),
+            ("maxConcurrentSearches is 0", { $0.node.limits.maxConcurrentSearches = 0 }),
+            ("node.timeouts.retry", { $0.node.timeouts.retry = .zero }),
+            ("port and httpPort", { ($0.port, $0.httpPort) = (9, 9) }),
+            ("advertisedHost is \"a:1\"", { $0.advertisedHost = "a:1" }),
+            ("advertisedHost 0.0.0.0", { $0.advertisedHost = "0.0.0.0" }),
+            ("allowsInsecure", { $0.listenHost = "0.0.0.0" }),
+            ("gossipKeys has 0", { $0.gossipEncryption = .require }),
+            ("/nonexistent/gossip.key", { $0.tlsDirectory = "/nonexistent" }),
+            ("shutdown", { $0.shutdown = .leave(timeout: .zero) }),
+        ]
+        for (expected, mistake) in mistakes {
+            var configuration = Self.configuration
+            mistake(&configuration)
+            let failure = #expect(throws: Failure.self) { try Server(configuration) }
+            #expect(failure?.code == .badConfiguration)
+            #expect(failure?.message.contains(expected) == true, "\(failure?.message ?? expected)")
+        }
+    }
+
+    @Test("events begin with the current state, and end when the node has stopped")
+    func events() async throws {
+        let server = try Server(Self.configuration)
+        let running = Task { try await server.run() }
+        var events: [GrepvineServerEvent] = []
+        for try await event in server.events {
+            events.append(event)
+            if event == .ready { running.cancel() }
+        }
+        try await running.value
+        guard case .memberChanged(let member) = events[0],
+            case .topologyChanged(let topology) = events[1], case .notReady? = events.last
+        else { throw Failure(.badResponse, "\(events)") }
+        #expect(member.name == "n" && topology.members == ["n"] && events[2] == .ready)
+        var late: [GrepvineServerEvent] = []
+        for try await event in server.events { late.append(event) }
+        #expect(late.last == .notReady(reason: "the node has stopped"))
+    }
+
+    @Test("waits end with the reason, on cancellation, and when the node stops")
+    func waits() async throws {
+        var configuration = Self.configuration
+        configuration.node.seeds = [Address(host: "127.0.0.1", port: 1)]
+        let server = try Server(configuration)
+        let early = await #expect(throws: Failure.self) { try await server.metrics() }
+        #expect(early?.code == .notRunning)
+        let running = Task { try await server.run() }
+        for try await case .notReady in server.events { break }
+        let late = await #expect(throws: Failure.self) {
+            try await server.whenReady(timeout: .zero)
+        }
+        #expect(late?.code == .timedOut && late?.message.contains("not joined") == true)
+        let waits = [
+            Task { try await server.whenReady() }, Task { for try await _ in server.events {} },
+        ]
+        for wait in waits {
+            wait.cancel()
+            await #expect(throws: CancellationError.self) { try await wait.value }
+        }
+        try await server.leave()
+        try await running.value
+        let after = await #expect(throws: Failure.self) { try await server.prometheusText() }
+        #expect(after?.code == .notRunning)
+    }
+
+    @Test("the snapshot, the Prometheus text and the recorder count the same reads")
+    func metrics() async throws {
+        let recorder = Recorder()
+        var configuration = Self.configuration
+        configuration.hooks.metrics = recorder
+        try await withServer(configuration) { server in
+            let client = try server.makeClient()
+            try await client.set("k", "v")
+            for key in ["k", "k", "absent"] { _ = try await client.get(key) }
+            let metrics = try await server.metrics()
+            #expect((metrics.keys, metrics.hits, metrics.misses, metrics.writes) == (1, 2, 1, 1))
+            #expect(try await server.prometheusText().contains("grepvine_keyspace_hits_total 2\n"))
+        }
+        #expect(recorder["grepvine_node_hits_total"] == 2 && recorder["grepvine_node_keys"] == 1)
+        #expect(recorder["grepvine_node_ready"] == 0)
+    }
+
+    @Test("a leave is retried after a conflict, and ends with its timeout or an abort")
+    func departure() {
+        var departure = Departure()
+        func step(_ state: Member.State?, at seconds: Int) -> String {
+            switch departure.advance(state: state, now: .start + .seconds(seconds)) {
+            case .fail(let requests, let failure): "\(requests.count) \(failure.message)"
+            case let step: "\(step)"
+            }
+        }
+        func request(until seconds: Int) {
+            let timeout = Duration.seconds(seconds)
+            departure.add(.init(timeout: timeout, deadline: .start + timeout, caller: nil))
+        }
+        request(until: 2)
+        request(until: 9)
+        #expect([step(.active, at: 0), step(.active, at: 1)] == ["propose", "wait"])
+        _ = departure.handleReply(Failure(.conflict, "busy"), now: .start + .seconds(1))
+        #expect(step(.active, at: 2) == "1 the node has not left within 2.0 seconds: busy")
+        #expect(step(.active, at: 2) == "propose")
+        _ = departure.handleReply(nil, now: .start + .seconds(2))
+        #expect(
+            [step(.leaving, at: 3), step(.active, at: 4)] == ["wait", "1 the leave was aborted"])
+        request(until: 6)
+        #expect([step(nil, at: 5), step(nil, at: 6)] == ["wait", "stop"])
+    }
+}
