@@ -94,22 +94,36 @@ extension Client {
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
         try Task.checkCancellation()
-        let usable = Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
-        guard SystemClock.instant() < start + usable else {
+        let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
+        let renewal = AtomicCommand("set", holder, "IFEQ", holder, "PX", milliseconds)
+        guard SystemClock.instant() < start + Self.usablePart(of: ttl) else {
             throw Failure(.conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
         }
         return try await withThrowingTaskGroup(of: Value.self) { group in
             group.addTask { try await body(lease) }
             group.addTask {
-                var start = start
-                while true {
-                    try await Task.sleep(for: max(.zero, start + ttl / 3 - SystemClock.instant()))
-                    start = try await self.renew(lease.name, holder, ttl, until: start + usable)
-                }
+                try await self.keepRenewing(lease.name, with: renewal, ttl, from: start)
             }
             defer { group.cancelAll() }
             guard let value = try await group.next() else { throw Failure.unexpectedResponse }
             return value
+        }
+    }
+
+    private static func usablePart(of ttl: Duration) -> Duration {
+        Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
+    }
+
+    /// Renews a lease every third of `ttl`, until the task is cancelled or the lease is lost.
+    ///
+    /// - Parameter command: The renewal, which replies OK if the lease was still held.
+    func keepRenewing(
+        _ name: Key, with command: AtomicCommand, _ ttl: Duration, from start: Instant
+    ) async throws -> Never {
+        var start = start
+        while true {
+            try await Task.sleep(for: max(.zero, start + ttl / 3 - SystemClock.instant()))
+            start = try await renew(name, command, ttl, until: start + Self.usablePart(of: ttl))
         }
     }
 
@@ -141,10 +155,8 @@ extension Client {
 
     /// Renews the lease, retrying until `deadline`. Returns when the successful request was sent.
     private func renew(
-        _ name: Key, _ holder: String, _ ttl: Duration, until deadline: Instant
+        _ name: Key, _ command: AtomicCommand, _ ttl: Duration, until deadline: Instant
     ) async throws -> Instant {
-        let milliseconds = "\(max(1, ttl.wholeMilliseconds))"
-        let command = AtomicCommand("set", holder, "IFEQ", holder, "PX", milliseconds)
         var reason = ""
         while true {
             let start = SystemClock.instant()

@@ -30,6 +30,8 @@ public final class GrepvineClient: Sendable {
     /// The client's side of its hooks; nil if the configuration has none.
     let instruments: ClientInstruments?
 
+    var flights: FlightTable { lifecycle.flights }
+
     /// Creates a client that is not running yet. A call waits for `start()` or `run()`, and fails
     /// with `notRunning` if its timeout passes first.
     public init(_ configuration: GrepvineClientConfiguration) {

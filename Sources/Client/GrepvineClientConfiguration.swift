@@ -54,6 +54,13 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The time limit for a grep, from its first batch to its last. The summary reports any
     /// partitions not searched by then. Defaults to 30 seconds.
     public var grepTimeout = Duration.seconds(30)
+    /// The time limit for a `getOrCompute` call that specifies none. A computation is cancelled
+    /// after this time, or after the longer limit of the call that started it. Must be positive;
+    /// defaults to 60 seconds.
+    public var computeTimeout = Duration.seconds(60)
+    /// The time after which other clients take over a computation of this client if it stops
+    /// renewing its lease. Must be from 100 milliseconds to 60 seconds; defaults to 5 seconds.
+    public var computeLeaseTTL = Duration.seconds(5)
     /// The time limit for one connection attempt, including the handshake. Must be positive;
     /// defaults to 2 seconds.
     public var connectTimeout = Duration.seconds(2)
@@ -118,6 +125,12 @@ extension ClientConfiguration {
         if maxInFlight < 1 { return "maxInFlight is \(maxInFlight), the minimum is 1" }
         if maxFrame < 4096 || maxFrame > 1 << 30 {
             return "maxFrame is \(maxFrame), it must be between 4096 and \(1 << 30)"
+        }
+        if computeTimeout <= .zero {
+            return "computeTimeout is \(computeTimeout), it must be positive"
+        }
+        if computeLeaseTTL < .milliseconds(100) || computeLeaseTTL > ComputeCommand.maxLeaseTTL {
+            return "computeLeaseTTL is \(computeLeaseTTL), it must be between 0.1 and 60 seconds"
         }
         if connectTimeout <= .zero {
             return "connectTimeout is \(connectTimeout), it must be positive"

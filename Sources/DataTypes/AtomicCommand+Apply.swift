@@ -42,12 +42,12 @@ extension AtomicCommand {
     private static let handlers: [String: Handler] = Dictionary(
         uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [
             ("together", batchHandler), (CollectionUpload.commandName, uploadHandler),
-        ] + systemHandlers)
+        ] + systemHandlers + computeHandlers)
 
     package static func isKnown(_ name: String) -> Bool { handlers[name] != nil }
 
     private static let readOnlyCommands = Set(
-        commands.filter { !$0.isWrite }.map(\.name) + [systemReadName])
+        commands.filter { !$0.isWrite }.map(\.name) + [systemReadName, ComputeCommand.inspectName])
 
     /// Whether the command can modify the value. A write command may still turn out to change
     /// nothing.

@@ -192,6 +192,25 @@ struct RPCAccessTests {
         #expect(try blind.failure(of: .atomic("team/a", peek)) == .permissionDenied)
     }
 
+    @Test("the steps of get-or-compute need only the rights to their key")
+    func computeCommands() throws {
+        let node = try SecureTestNode()
+        let (client, reader) = (
+            try node.client(Self.team), try node.client(["+@all", "%R~team/*"])
+        )
+        let steps: [ComputeCommand] = [
+            .inspect, .fence, .fill(ifVersion: .zero, nil), .release(holder: 1, nil),
+            .acquire(holder: 1, ttl: .seconds(1), replacing: nil),
+        ]
+        for step in steps {
+            let command = AtomicCommand(step)
+            #expect(try client.failure(of: .atomic("team/c", command)) == nil)
+            #expect(try client.failure(of: .atomic("other/a", command)) == .permissionDenied)
+            let failure = try reader.failure(of: .atomic("team/c", command))
+            #expect(failure == (step == .inspect ? nil : .permissionDenied))
+        }
+    }
+
     private static func record(_ key: Key, ahead: Int, in test: TestNode, kind: RecordKind = .value)
         -> [UInt8]
     {

@@ -11,6 +11,8 @@ final class ClientLifecycle: @unchecked Sendable {
         case ended(Failure?)
     }
 
+    /// The client's computations, which end with it.
+    let flights = FlightTable()
     private let lock = Lock()
     @safe @exclusivity(unchecked) private var state = State.idle
     private var hasRun = false
@@ -99,6 +101,7 @@ final class ClientLifecycle: @unchecked Sendable {
     }
 
     private func end(_ failure: Failure?) {
+        flights.shutDown()
         let waiting = lock.withLock {
             state = .ended(failure)
             defer { waiters = [] }

@@ -227,6 +227,7 @@ extension TransactionContext {
             (transaction, arguments) throws(CommandFailure) in
             var count = 0
             for key in arguments.rest(1) {
+                if deletes { transaction.deletedKeys.insert(Key(key)) }
                 guard try transaction.stored(key) != nil else { continue }
                 count += 1
                 if deletes { try transaction.set(key, to: nil) }

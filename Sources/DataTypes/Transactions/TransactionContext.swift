@@ -15,6 +15,8 @@ package struct TransactionContext: Sendable {
     /// The keys that SET or MSET has replaced. They are written even if they had the same value
     /// before, so that WATCH notices the write.
     package internal(set) var overwrittenKeys: Set<Key> = []
+    /// The keys that DEL, UNLINK or GETDEL has named, whether or not they had a value (rule C7).
+    package internal(set) var deletedKeys: Set<Key> = []
     package private(set) var missingInput: MissingInput?
     /// The chunks among `values` by collection and name, and the names of those that do not exist.
     private var chunks: [Key: [[UInt8]: [UInt8]]] = [:]
@@ -144,6 +146,7 @@ package struct TransactionContext: Sendable {
         if zip(batch, replies).contains(where: { $0.name == "set" && $1 == .ok }) {
             overwrittenKeys.insert(key)
         }
+        if batch.contains(where: { $0.name == "getdel" }) { deletedKeys.insert(key) }
         return replies
     }
 
@@ -171,6 +174,7 @@ package struct TransactionContext: Sendable {
             arguments[0] = entry.name
             let reply = try apply(AtomicCommand(arguments), to: Key(command[1]))
             if name == "set", reply == .ok { overwrittenKeys.insert(Key(command[1])) }
+            if name == "getdel" { deletedKeys.insert(Key(command[1])) }
             return reply
         } catch {
             if !error.missingChunks.isEmpty {

@@ -24,7 +24,7 @@ package struct AtomicCommand: Hashable, Sendable {
 
     /// Whether the command can be part of a batch (`init(batching:if:)`).
     package var isBatchable: Bool {
-        !isScript && !isNoOp && !isCollectionRead && name != "together"
+        !isScript && !isNoOp && !isCollectionRead && !isCompute && name != "together"
     }
 
     /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.

@@ -71,7 +71,8 @@ extension Request {
         case .ingest: false
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
-        case .atomic(_, let command): command.isCollectionRead
+        case .atomic(_, let command):
+            command.isCollectionRead || command.name == ComputeCommand.inspectName
         case .get, .grep, .grepNext, .grepCancel, .topology, .members, .explain, .settings,
             .keyring(.list), .repair, .chaos, .health, .topologyReport, .stopCheck:
             true

@@ -135,14 +135,24 @@ extension AtomicCommandCoordinator {
             }
             commandContext.microseconds = microseconds(at: context.now.wall)
             if command.hasVersionCondition, value != before { commandContext.version = nil }
+            var isDelete = false
             if command.isScript {
                 replies.append(
-                    command.runScript(on: key, value: &value, commandContext, &context, &replica))
+                    command.runScript(
+                        on: key, value: &value, isDelete: &isDelete, commandContext, &context,
+                        &replica))
             } else {
                 replies.append(
                     command.apply(to: &value, of: key, commandContext, &localChunks, replica.store))
             }
             missingChunks.collect(from: &value)
+            // A new fence changes no value, and neither does a delete that replaces one (rule C7).
+            if value == nil, let reply = replies.last,
+                command.isFill(replying: reply)
+                    || version.mayBeFence && (isDelete || command.isDelete(replying: reply))
+            {
+                hasChanged = true
+            }
             // The round's version becomes this command's ETag, so no other change may follow.
             if command.hasPrecondition, replies.last != .null { break }
         }

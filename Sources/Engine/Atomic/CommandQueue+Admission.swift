@@ -8,11 +8,12 @@ extension CommandQueue {
     /// have the same effect on the size of the value.
     func nextBatchSize(isShortOfSpace: Bool) -> Int {
         guard waiting.count > 1 else { return waiting.count }
-        let batch = waiting.prefix(Self.maxBatchSize)
+        var batch = waiting.prefix(Self.maxBatchSize)
         // Each reply carries the round's version, which must be that of the value read or written.
-        if batch.first?.command.isForSystemRecord == true {
+        if let first = batch.first?.command, first.isForSystemRecord || first.isCompute {
             return max(1, batch.prefix { !$0.command.mayWrite }.count)
         }
+        batch = batch.prefix { !$0.command.isCompute }
         guard isShortOfSpace || wasOutOfSpace, let growth = batch.first?.command.growth else {
             return batch.count
         }

@@ -125,6 +125,7 @@ extension Node {
                 return context.reply(.atomic(page, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
+            if command.isCompute { return start(compute: command, on: key, id, until: end) }
             let mayBatch = context.replies.order.hasWaiting && command.isBatchable
             let more = mayBatch ? takeCommands(toBatchWith: command, key, id) : []
             guard !more.isEmpty else {

@@ -7,6 +7,39 @@ extension Node {
     /// The bytes of the memory limit for each record that a node may hold; none can be evicted.
     private static let memoryPerSystemRecord = 2048
 
+    /// The most expiring records. They are spread evenly, so this node's count stands for that of
+    /// the owners.
+    private var systemRecordLimit: Int {
+        (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
+    }
+
+    /// Starts a step of get-or-compute, on the key or on its lease record (design decision 0096).
+    /// "Not found" results leave room for idempotency keys, and those leave room for leases.
+    mutating func start(
+        compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant
+    ) {
+        guard context.topology?.settings.version ?? 0 > 0 else {
+            let failure = Failure(
+                .notReady, cause: ComputeCommand.upgradeNeeded, outcome: .notApplied)
+            return context.reply(.failure(failure), to: id)
+        }
+        var command = command
+        let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit)
+        switch ComputeCommand(command.arguments) {
+        case .acquire where count >= 2 * limit:
+            let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
+            return context.reply(
+                .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+        case .release(let holder, _?) where count >= limit / 2:
+            command = AtomicCommand(.release(holder: holder, nil))
+        default: break
+        }
+        let isLease = command.name == ComputeCommand.leaseName
+        atomicCommands.execute(
+            command, on: isLease ? InternalKey.computeLease(of: key) : key, .client(id), until: end,
+            &context, &replica)
+    }
+
     mutating func start(_ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?) {
         if let failure = failure(of: request) { return context.reply(.failure(failure), to: id) }
         guard context.requireClusterTime(id) else { return }
@@ -23,8 +56,7 @@ extension Node {
             let cause = "jobs and idempotency keys work once all members are upgraded and running"
             return Failure(.notReady, cause: cause, outcome: .notApplied)
         }
-        // Records are spread evenly, so this node's count stands for that of the owners.
-        let limit = (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
+        let limit = systemRecordLimit
         if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
         {
             let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"

@@ -69,7 +69,7 @@ extension AtomicCommandCoordinator {
             let execution = execute(next.transaction, on: values, &context, &replica)
             guard execution.isFinal else { return excludeFromGroups(candidates[index...]) }
             // A key stays in `changes` even if its value is restored, so that WATCH notices.
-            changes.merge(execution.changes(from: values)) { $1 }
+            changes.merge(execution.changes(from: values, run.versions)) { $1 }
             run.followers.append(TransactionFollower(id: follower.id, reply: execution.reply))
             run.bytesRead += execution.chunkBytes
             valueBytes += execution.size(of: next.keys)

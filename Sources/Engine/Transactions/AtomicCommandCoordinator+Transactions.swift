@@ -160,7 +160,7 @@ extension AtomicCommandCoordinator {
             return context.effects.append(.listKeys(pattern, request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
-        var changed = execution.changes(from: run.values)
+        var changed = execution.changes(from: run.values, run.versions)
         if !run.followers.isEmpty {
             executeFollowers(of: &run, after: execution, &changed, &context, &replica)
             transactions[id]?.followers = run.followers

@@ -44,8 +44,10 @@ extension LocalReplica {
 extension AtomicCommand {
     /// Runs a script on the one key that the proposer has read. If the script needs more, or the
     /// proposer has no engine, the reply makes the node that received it run it as a transaction.
+    ///
+    /// - Parameter isDelete: Set if the script has deleted the key, even if it was missing.
     func runScript(
-        on key: Key, value: inout StoredValue?, _ commandContext: Context,
+        on key: Key, value: inout StoredValue?, isDelete: inout Bool, _ commandContext: Context,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> CommandReply {
         guard let engine = context.scriptEngine else { return .error(ScriptError.needsTransaction) }
@@ -64,6 +66,7 @@ extension AtomicCommand {
         guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined
         else { return declined }
         value = transaction.values[key] ?? nil
+        isDelete = transaction.deletedKeys.contains(key)
         return reply
     }
 }

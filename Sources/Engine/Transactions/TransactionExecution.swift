@@ -22,10 +22,15 @@ struct TransactionExecution {
     }
 
     /// Returns the keys to write and their values, given the values before the execution.
-    func changes(from old: [Key: StoredValue?]) -> [Key: StoredValue?] {
+    ///
+    /// - Parameter versions: The versions that were read, in the form that WATCH compares.
+    func changes(from old: [Key: StoredValue?], _ versions: [Key: Version]) -> [Key: StoredValue?] {
         result.values.filter { key, value in
-            !InternalKey.contains(key.bytes)
-                && (result.overwrittenKeys.contains(key) || old[key] != .some(value))
+            guard !InternalKey.contains(key.bytes) else { return false }
+            if result.overwrittenKeys.contains(key) || old[key] != .some(value) { return true }
+            // The delete of a missing key replaces its fence (rule C7).
+            return value == nil && result.deletedKeys.contains(key)
+                && versions[key]?.watched(hasValue: false).mayBeFence == true
         }
     }
 }

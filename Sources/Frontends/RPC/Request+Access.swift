@@ -74,6 +74,9 @@ extension AtomicCommand {
         case "set": return Operation(.set, key, .readWrite)
         case "incrby", "delifeq":
             return Operation(CommandRule(name, [.write, .string, .fast]), key, .readWrite)
+        case ComputeCommand.inspectName: return Operation(.get, key, .read)
+        case ComputeCommand.fillName, ComputeCommand.leaseName:
+            return Operation(.set, key, .readWrite)
         case CollectionUpload.commandName:
             let rule = CommandRule("restore", [.keyspace, .write, .slow, .dangerous])
             return Operation(rule, key, .write)

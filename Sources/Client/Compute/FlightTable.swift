@@ -1,0 +1,166 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The running computations of one client, each with the callers that share it (single flight).
+///
+/// A flight runs in a task of its own, so it does not depend on the caller that started it. It is
+/// cancelled when its last caller has left.
+final class FlightTable: @unchecked Sendable {
+    // Sendable: all mutable state, including that of the flights, is guarded by the lock.
+
+    /// The calls that can share a flight.
+    struct ID: Hashable {
+        let key: Key
+        let acceptsNotFound: Bool
+    }
+
+    /// The result of a flight.
+    struct Outcome: Sendable {
+        /// The value, nil for "not found", or an error.
+        let result: Result<[UInt8]?, any Error>
+        /// The latest time at which the result was known to be current. A caller that arrived
+        /// later may have deleted the key first, so it must not receive the result.
+        let validAt: Instant
+
+        init(_ value: [UInt8]?, validAt: Instant) {
+            (result, self.validAt) = (.success(value), validAt)
+        }
+
+        init(_ error: any Error) { (result, validAt) = (.failure(error), .distantFuture) }
+    }
+
+    /// A function by which a flight reports early that its result is valid only at a past time. The
+    /// callers that have arrived since then start another flight.
+    typealias Detach = @Sendable (_ validAt: Instant) -> Void
+    typealias Work = @Sendable (@escaping Detach) async -> Outcome
+
+    /// The maximum number of keys that are refreshed in the background at a time.
+    static let maxRefreshes = 128
+
+    private struct Caller {
+        let arrival: Instant
+        /// Receives nil if the caller must join another flight.
+        let reply: OneShot<Outcome?>
+    }
+
+    private struct Flight {
+        let id: ID
+        let task: Task<Void, Never>
+        var callers: [UInt64: Caller] = [:]
+    }
+
+    private let lock = Lock()
+    private var flights: [UInt64: Flight] = [:]
+    /// The flights that new callers may join.
+    private var open: [ID: UInt64] = [:]
+    private var refreshes: [Key: Task<Void, Never>] = [:]
+    private var lastNumber: UInt64 = 0
+    private var isShutDown = false
+    private var offset = Duration.zero
+
+    /// How far the cluster's clock was ahead of this machine's at the last reply to a computation.
+    var clockOffset: Duration {
+        get { lock.withLock { offset } }
+        set { lock.withLock { offset = newValue } }
+    }
+
+    var callerCount: Int { lock.withLock { flights.values.reduce(0) { $0 + $1.callers.count } } }
+
+    /// Joins the open flight or starts one, and returns its result. The caller joins a second
+    /// flight at most, because that one begins after the caller's arrival.
+    func result(of id: ID, timeout: Duration, _ work: @escaping Work) async throws -> [UInt8]? {
+        let arrival = SystemClock.instant()
+        while true {
+            try Task.checkCancellation()
+            let caller = Caller(arrival: arrival, reply: OneShot())
+            let (flight, number) = try join(id, caller, work)
+            guard let reply = await caller.reply.wait(until: arrival + timeout) else {
+                removeCallers(of: flight) { $0[number] = nil }
+                try Task.checkCancellation()
+                throw Failure(.timedOut, "the value of \(id.key) was not computed in time")
+            }
+            if let reply { return try reply.result.get() }
+        }
+    }
+
+    /// Starts a background refresh, unless the key has one or the limit is reached.
+    func refresh(_ key: Key, _ work: @escaping @Sendable () async -> Void) {
+        lock.withLock {
+            guard !isShutDown, refreshes[key] == nil, refreshes.count < Self.maxRefreshes else {
+                return
+            }
+            refreshes[key] = Task {
+                await work()
+                self.lock.withLock { self.refreshes[key] = nil }
+            }
+        }
+    }
+
+    /// Fails all callers, and cancels all flights and refreshes.
+    func shutDown() {
+        let (ended, tasks) = lock.withLock {
+            defer { (isShutDown, flights, open) = (true, [:], [:]) }
+            return (flights.values, refreshes.values)
+        }
+        for flight in ended {
+            for caller in flight.callers.values {
+                caller.reply.set(Outcome(Failure.clientShutDown))
+            }
+            flight.task.cancel()
+        }
+        for task in tasks { task.cancel() }
+    }
+
+    private func join(_ id: ID, _ caller: Caller, _ work: @escaping Work) throws
+        -> (flight: UInt64, caller: UInt64)
+    {
+        try lock.withLock {
+            guard !isShutDown else { throw Failure.clientShutDown }
+            lastNumber += 1
+            let flight = open[id] ?? lastNumber
+            if open.updateValue(flight, forKey: id) == nil {
+                let task = Task {
+                    let outcome = await work { self.detach(flight, validAt: $0) }
+                    self.finish(flight, outcome)
+                }
+                flights[flight] = Flight(id: id, task: task)
+            }
+            flights[flight]?.callers[lastNumber] = caller
+            return (flight, lastNumber)
+        }
+    }
+
+    private func detach(_ flight: UInt64, validAt: Instant) {
+        var late: [Caller] = []
+        removeCallers(of: flight, closing: true) { callers in
+            late = callers.values.filter { $0.arrival > validAt }
+            callers = callers.filter { $0.value.arrival <= validAt }
+        }
+        for caller in late { caller.reply.set(nil) }
+    }
+
+    private func finish(_ flight: UInt64, _ outcome: Outcome) {
+        var all: [UInt64: Caller] = [:]
+        removeCallers(of: flight) { swap(&$0, &all) }
+        for caller in all.values {
+            caller.reply.set(caller.arrival <= outcome.validAt ? outcome : nil)
+        }
+    }
+
+    /// Lets `remove` change a flight's callers, and ends the flight if none is left.
+    private func removeCallers(
+        of number: UInt64, closing: Bool = false, _ remove: (inout [UInt64: Caller]) -> Void
+    ) {
+        let abandoned = lock.withLock { () -> Task<Void, Never>? in
+            guard var flight = flights.removeValue(forKey: number) else { return nil }
+            remove(&flight.callers)
+            if closing || flight.callers.isEmpty, open[flight.id] == number {
+                open[flight.id] = nil
+            }
+            guard !flight.callers.isEmpty else { return flight.task }
+            flights[number] = flight
+            return nil
+        }
+        abandoned?.cancel()
+    }
+}

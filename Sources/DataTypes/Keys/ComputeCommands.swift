@@ -1,0 +1,78 @@
+package import GrepvineDistCore
+
+/// The atomic commands of get-or-compute (design decision 0096).
+extension AtomicCommand {
+    static let computeHandlers: [(String, Handler)] = [
+        (ComputeCommand.inspectName, computeHandler), (ComputeCommand.fillName, computeHandler),
+        (ComputeCommand.leaseName, computeHandler),
+    ]
+
+    /// Whether the command, which gave this reply, has deleted its key or would have deleted it.
+    package func isDelete(replying reply: CommandReply) -> Bool {
+        guard name == "together" else {
+            return name == "del" || name == "unlink" || name == "getdel"
+        }
+        return reply != .null && batchedCommands?.contains { $0.isDelete(replying: .ok) } == true
+    }
+
+    /// Whether the command, which gave this reply, must be written even if it changed no value.
+    package func isFill(replying reply: CommandReply) -> Bool {
+        name == ComputeCommand.fillName && reply == .ok
+    }
+
+    private static let computeHandler: Handler = {
+        (value, arguments, context) throws(CommandFailure) in
+        guard let command = ComputeCommand(arguments.all),
+            context.isSystemRecord == (arguments.name == ComputeCommand.leaseName)
+        else { throw .syntax }
+        func record(_ text: String, _ ttl: Duration) -> StoredValue {
+            StoredValue(Array(text.utf8), .system, expiry: context.now + ttl)
+        }
+        switch command {
+        case .inspect, .fence:
+            guard let value else { return command == .fence ? .ok : .null }
+            return .integer(value.expiry.map { max(0, ($0 - context.now).wholeMilliseconds) } ?? -1)
+        case .fill(let version, let new):
+            // Once a value has expired, only a version that counts as a fence shows every delete.
+            guard context.version == version, value != nil || version.mayBeFence,
+                !version.isUpperBound
+            else { return .null }
+            value = new.flatMap { StoredValue($0, at: context.now) }
+        case .acquire(let holder, let ttl, let replacing):
+            if let text = value.map({ String(decoding: $0.bytes, as: UTF8.self) }),
+                text != "\(holder)", text != replacing?.description
+            {
+                return Version(text) == nil ? .null : .text(text)
+            }
+            value = record("\(holder)", ttl)
+        case .renew(let holder, let ttl):
+            guard value?.bytes == Array("\(holder)".utf8) else { return .null }
+            value = record("\(holder)", ttl)
+        case .release(let holder, let result):
+            guard value?.bytes == Array("\(holder)".utf8) else { return .null }
+            value = result.map { record("\($0.fence)", $0.ttl) }
+        }
+        return .ok
+    }
+}
+
+extension Version {
+    /// Whether a computation may depend on this version of a key without a value. A delete then
+    /// writes a new tombstone although the key is missing (rule C7). This includes the version
+    /// that stands for an eviction, which can hide a fence.
+    package var mayBeFence: Bool { isReadModifyWrite }
+}
+
+extension StoredValue {
+    /// Returns nil if the value has already expired.
+    fileprivate init?(_ value: ComputeCommand.Value, at now: WallTime) {
+        let expiry: WallTime? =
+            switch value.expiration {
+            case .never, .keep: nil
+            case .after(let ttl): now + ttl
+            case .at(let time): time
+            }
+        if let expiry, expiry <= now { return nil }
+        self.init(value.bytes, value.contentType, expiry: expiry)
+    }
+}

@@ -1,0 +1,149 @@
+/// A step of the Swift client's get-or-compute, sent as an atomic command (design decision 0096).
+///
+/// The first three steps run on the key itself, and the version in their response is the key's. The
+/// others run on the key's *lease record*, a system record that names the holder of the lease or
+/// notes that the last computation found nothing.
+package enum ComputeCommand: Hashable, Sendable {
+    /// Replies with the value's remaining time to live in milliseconds, -1 if it has no expiry, or
+    /// null if the key has no value.
+    case inspect
+    /// Writes a new tombstone, the *fence*, and replies OK if the key has no value. Otherwise
+    /// replies like `inspect`.
+    case fence
+    /// Replaces the key's record and replies OK if it still has this version, and else replies
+    /// null. Without a value, writes a new fence.
+    case fill(ifVersion: Version, Value?)
+    /// Takes or extends the lease and replies OK. Replies null if another holder has it, or with
+    /// the fence of a "not found" result other than `replacing`.
+    case acquire(holder: UInt64, ttl: Duration, replacing: Version?)
+    /// Extends the lease and replies OK if the holder still has it, and else replies null.
+    case renew(holder: UInt64, ttl: Duration)
+    /// Ends the holder's lease, and optionally leaves a "not found" result in its place.
+    case release(holder: UInt64, NotFound?)
+
+    /// A computed value and the attributes with which it is stored.
+    package struct Value: Hashable, Sendable {
+        package let bytes: [UInt8]
+        /// One of `bytes`, `text` and `json`.
+        package let contentType: ContentType
+        /// Any expiration but `keep`.
+        package let expiration: Expiration
+
+        package init(_ bytes: [UInt8], _ contentType: ContentType, _ expiration: Expiration) {
+            self.bytes = bytes
+            self.contentType = contentType
+            self.expiration = expiration
+        }
+    }
+
+    /// A "not found" result. It is valid until it expires or the key's version is not `fence`.
+    package struct NotFound: Hashable, Sendable {
+        package let fence: Version
+        package let ttl: Duration
+
+        package init(fence: Version, ttl: Duration) {
+            self.fence = fence
+            self.ttl = ttl
+        }
+    }
+
+    /// The longest lifetimes of a lease and of a "not found" result, which are never evicted.
+    package static let maxLeaseTTL = Duration.seconds(60)
+    package static let maxNotFoundTTL = Duration.seconds(600)
+
+    /// The command names. The leading space keeps them distinct from Redis commands.
+    package static let inspectName = " inspect"
+    package static let fillName = " fill"
+    package static let leaseName = " lease"
+
+    /// The cause of the failure in a cluster with members of protocol version 7.
+    package static let upgradeNeeded =
+        "get-or-compute works once all members are upgraded and running"
+}
+
+extension ComputeCommand {
+    /// Decodes a command. Returns nil for any other command, and for invalid arguments.
+    package init?(_ arguments: [[UInt8]]) {
+        let words = arguments.prefix(5).map { String(decoding: $0.prefix(64), as: UTF8.self) }
+        switch (words.first, arguments.count) {
+        case (Self.inspectName, 1): self = .inspect
+        case (Self.fillName, 1): self = .fence
+        case (Self.fillName, 2), (Self.fillName, 6):
+            let value = arguments.count == 6 ? Self.value(arguments[5], words) : nil
+            guard let version = Version(words[1]), value != nil || arguments.count == 2 else {
+                return nil
+            }
+            self = .fill(ifVersion: version, value)
+        case (Self.leaseName, 5):
+            guard let command = Self.leaseCommand(words) else { return nil }
+            self = command
+        default: return nil
+        }
+    }
+
+    private static func value(_ bytes: [UInt8], _ words: [String]) -> Value? {
+        guard let tag = UInt8(words[2]), tag <= ContentType.json.rawValue,
+            let number = Int64(words[4])
+        else { return nil }
+        let type = ContentType(rawValue: tag)
+        return switch words[3] {
+        case "never": Value(bytes, type, .never)
+        case "after": Value(bytes, type, .after(.milliseconds(number)))
+        case "at": Value(bytes, type, .at(WallTime(milliseconds: number)))
+        default: nil
+        }
+    }
+
+    private static func leaseCommand(_ words: [String]) -> ComputeCommand? {
+        let fence = Version(words[4])
+        guard let holder = UInt64(words[2]), let milliseconds = UInt32(words[3]),
+            fence != nil || words[4].isEmpty
+        else { return nil }
+        let ttl = Duration.milliseconds(milliseconds)
+        switch words[1] {
+        case "acquire" where ttl <= maxLeaseTTL:
+            return .acquire(holder: holder, ttl: ttl, replacing: fence)
+        case "renew" where ttl <= maxLeaseTTL: return .renew(holder: holder, ttl: ttl)
+        case "release" where ttl <= maxNotFoundTTL:
+            return .release(holder: holder, fence.map { NotFound(fence: $0, ttl: ttl) })
+        default: return nil
+        }
+    }
+}
+
+extension AtomicCommand {
+    package init(_ command: ComputeCommand) {
+        switch command {
+        case .inspect: self.init(ComputeCommand.inspectName)
+        case .fence: self.init(ComputeCommand.fillName)
+        case .fill(let version, nil): self.init(ComputeCommand.fillName, "\(version)")
+        case .fill(let version, let value?):
+            let expiry =
+                switch value.expiration {
+                case .never, .keep: ["never", "0"]
+                case .after(let ttl): ["after", "\(ttl.wholeMilliseconds)"]
+                case .at(let time): ["at", "\(time.milliseconds)"]
+                }
+            let words = [ComputeCommand.fillName, "\(version)", "\(value.contentType.rawValue)"]
+            self.init((words + expiry).map { Array($0.utf8) } + [value.bytes])
+        case .acquire(let holder, let ttl, let fence):
+            self.init(lease: "acquire", holder, ttl, fence)
+        case .renew(let holder, let ttl): self.init(lease: "renew", holder, ttl, nil)
+        case .release(let holder, let result):
+            self.init(lease: "release", holder, result?.ttl ?? .zero, result?.fence)
+        }
+    }
+
+    private init(lease action: String, _ holder: UInt64, _ ttl: Duration, _ fence: Version?) {
+        self.init(
+            ComputeCommand.leaseName, action, "\(holder)", "\(ttl.wholeMilliseconds)",
+            fence?.description ?? "")
+    }
+
+    /// Whether this has the name of a `ComputeCommand`.
+    package var isCompute: Bool {
+        name.utf8.first == UInt8(ascii: " ")
+            && (name == ComputeCommand.inspectName || name == ComputeCommand.fillName
+                || name == ComputeCommand.leaseName)
+    }
+}

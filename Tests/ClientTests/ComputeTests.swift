@@ -1,0 +1,209 @@
+import GrepvineServer
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineClient
+
+@Suite("Get-or-compute", .timeLimit(.minutes(2)))
+struct ComputeTests {
+    /// A computation that returns its text when the test opens the gate.
+    struct Gated: Sendable {
+        let starts = Journal<Void>()
+        let gate = Journal<Void>()
+        let cancellations = Journal<Void>()
+        let text: String
+
+        init(_ text: String) { self.text = text }
+
+        func compute() async throws -> String {
+            starts.add(())
+            await gate.count(1)
+            if Task.isCancelled { cancellations.add(()) }
+            try Task.checkCancellation()
+            return text
+        }
+
+        func call(_ client: Client) -> Task<String, any Error> {
+            Task { try await client.getOrCompute("k", as: String.self, compute) }
+        }
+    }
+
+    /// Runs `body` with two clients of one node, which stand for two processes.
+    func withClients(
+        leaseTTL: Duration = .seconds(60), _ body: (Client, Client) async throws -> Void
+    ) async throws {
+        var node = ServerConfiguration()
+        (node.listenHost, node.port) = (FakeNode.unusedHost(), 0)
+        (node.respPort, node.httpPort) = (nil, nil)
+        node.node.limits.maxValueSize = 10_000
+        try await withServer(node) { server in
+            var configuration = ClientConfiguration(seeds: [server.address])
+            (configuration.timeout, configuration.computeLeaseTTL) = (.seconds(60), .seconds(60))
+            try await withClient(configuration) { second in
+                configuration.computeLeaseTTL = leaseTTL
+                try await withClient(configuration) { try await body($0, second) }
+            }
+        }
+    }
+
+    /// Polls until the condition holds. The suite's time limit is the deadline.
+    func until(_ condition: () async throws -> Bool) async throws {
+        while try await !condition() { try await Task.sleep(for: .milliseconds(2)) }
+    }
+
+    @Test(
+        "concurrent callers of two clients share one computation, and its result is a plain value")
+    func oneComputation() async throws {
+        try await withClients { first, second in
+            let work = Gated("v")
+            let calls = (0..<100).map { work.call($0 % 2 == 0 ? first : second) }
+            try await until { first.flights.callerCount + second.flights.callerCount == 100 }
+            work.gate.add(())
+            for call in calls { #expect(try await call.value == "v") }
+            #expect(work.starts.all.count == 1)
+            let entry = try await second.get("k")
+            #expect(entry?.text == "\"v\"" && entry?.contentType == .json && entry?.expiry == nil)
+        }
+    }
+
+    @Test("cancelling the first caller does not affect the others")
+    func cancellingOne() async throws {
+        try await withClients { client, _ in
+            let work = Gated("v")
+            let first = work.call(client)
+            await work.starts.count(1)
+            let second = work.call(client)
+            try await until { client.flights.callerCount == 2 }
+            first.cancel()
+            await #expect(throws: CancellationError.self) { try await first.value }
+            work.gate.add(())
+            #expect(try await second.value == "v")
+            #expect(work.starts.all.count == 1)
+        }
+    }
+
+    @Test("cancelling the last caller cancels the computation and releases the lease")
+    func cancellingAll() async throws {
+        try await withClients { first, second in
+            let work = Gated("v")
+            let call = work.call(first)
+            await work.starts.count(1)
+            call.cancel()
+            await work.cancellations.count(1)
+            let value = try await second.getOrCompute("k", timeout: .seconds(50)) { [1] }
+            #expect(value == [1])
+        }
+    }
+
+    @Test("an error reaches the callers that shared the computation, and another client computes")
+    func error() async throws {
+        struct Broken: Error {}
+        try await withClients { first, second in
+            let work = Gated("v")
+            let calls = (0..<3).map { _ in
+                Task {
+                    try await first.getOrCompute("k") {
+                        _ = try await work.compute()
+                        throw Broken()
+                    }
+                }
+            }
+            try await until { first.flights.callerCount == 3 && !work.starts.all.isEmpty }
+            let other = Task { try await second.getOrCompute("k", timeout: .seconds(50)) { [1] } }
+            work.gate.add(())
+            for call in calls { await #expect(throws: Broken.self) { try await call.value } }
+            #expect(try await other.value == [1])
+            #expect(work.starts.all.count == 1)
+        }
+    }
+
+    @Test("another client takes over when the holder stops without releasing its lease")
+    func takeover() async throws {
+        try await withClients(leaseTTL: .milliseconds(200)) { first, second in
+            let work = Gated("lost")
+            let call = work.call(first)
+            await work.starts.count(1)
+            await first.shutdown()
+            #expect(await thrown { try await call.value }?.code == .notRunning)
+            await work.cancellations.count(1)
+            let value = try await second.getOrCompute("k") { [1] }
+            #expect(value == [1])
+        }
+    }
+
+    enum Change: CaseIterable { case delete, set, setThenDelete }
+
+    @Test("a result is returned but not stored if the key changed (C7)", arguments: Change.allCases)
+    func changed(_ change: Change) async throws {
+        try await withClients { first, second in
+            let work = Gated("old")
+            let call = work.call(first)
+            await work.starts.count(1)
+            if change != .delete { try await second.set("k", "new") }
+            if change != .set { try await second.delete("k") }
+            work.gate.add(())
+            #expect(try await call.value == "old")
+            #expect(try await second.get("k")?.text == (change == .set ? "new" : nil))
+        }
+    }
+
+    @Test(
+        "a caller that arrives after a delete gets a new result, even before the old one is ready",
+        arguments: [false, true], [false, true])
+    func lateCaller(isLocal: Bool, waitsForOld: Bool) async throws {
+        try await withClients { first, second in
+            let (old, new, client) = (Gated("old"), Gated("new"), isLocal ? first : second)
+            let early = old.call(first)
+            await old.starts.count(1)
+            try await second.delete("k")
+            let late = new.call(client)
+            if waitsForOld {
+                try await until { first.flights.callerCount + second.flights.callerCount == 2 }
+                old.gate.add(())
+            }
+            new.gate.add(())
+            #expect(try await late.value == "new")
+            old.gate.add(())
+            #expect(try await early.value == "old")
+            #expect(try await second.get("k", as: String.self) == "new")
+        }
+    }
+
+    @Test("a long computation replaces its fence and still stores its result")
+    func longComputation() async throws {
+        try await withClients { first, second in
+            let work = Gated("v")
+            let call = work.call(first)
+            await work.starts.count(1)
+            let fence = try await second.execute(AtomicCommand(.inspect), on: "k", nil).version
+            try await until {
+                try await second.execute(AtomicCommand(.inspect), on: "k", nil).version > fence
+            }
+            work.gate.add(())
+            #expect(try await call.value == "v")
+            #expect(try await second.get("k", as: String.self) == "v")
+        }
+    }
+
+    @Test("a timeout, an oversized value and invalid arguments fail with their codes")
+    func failures() async throws {
+        try await withClients { client, _ in
+            let work = Gated("v")
+            let late = await thrown {
+                try await client.getOrCompute(
+                    "slow", as: String.self, timeout: .milliseconds(50), work.compute)
+            }
+            #expect(late?.code == .timedOut)
+            let large = await thrown {
+                try await client.getOrCompute("k") { [UInt8](repeating: 0, count: 10_001) }
+            }
+            #expect(large?.code == .tooLarge)
+            for expiration in [Expiration.keep, .after(.zero)] {
+                let invalid = await thrown {
+                    try await client.getOrCompute("k", expiration: expiration) { [1] }
+                }
+                #expect(invalid?.code == .badRequest)
+            }
+        }
+    }
+}
