@@ -37,7 +37,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 	upgrade-test bench bench-client bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
-	jobs-test portable-test bench-documents bench-commands clean
+	jobs-test tracking-test portable-test bench-documents bench-commands clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -100,6 +100,12 @@ security-test: release ## check TLS, users and tokens with redis-cli, redis-py, 
 	.build/security-venv/bin/pip install --quiet redis==8.2.1 valkey-glide-sync==2.6.0
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		.build/security-venv/bin/python Scripts/security-test.py
+
+tracking-test: release ## check redis-py's client-side cache against three nodes
+	@Scripts/install-packages.sh python3-venv
+	python3 -m venv .build/tracking-venv
+	.build/tracking-venv/bin/pip install --quiet redis==8.2.1
+	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/tracking-venv/bin/python Scripts/tracking-test.py
 
 http-test: release ## check the HTTP API with real programs; ONLY=NAME selects one
 	@Scripts/install-packages.sh syslog-ng-core syslog-ng-mod-http

@@ -29,6 +29,7 @@ extension Node {
                     || new.owners(of: partition) != old.owners(of: partition)
             })
         // The masters of the old topology publish the events that were collected under it.
+        distributeChanges()
         pubSub.publishKeyEvents(&context, &replica)
         keyspaceQueries.recordMasters(of: changed, context, replica)
         writes.fallBack(in: changed, &context)
@@ -63,6 +64,7 @@ extension Node {
         greps.adoptTopology(&context, replica)
         keyspaceQueries.adoptTopology(&context, replica)
         flushes.adoptTopology(&context, &replica)
+        tracker.adoptTopology(changing: changed)
     }
 
     /// Forms a cluster if possible, and requests the topology from members that have a newer one.
@@ -88,12 +90,12 @@ extension Node {
         var configuration = configuration
         configuration.keyring = keyring.ring
         let previous = (context.effects, context.metrics, gossipFilter)
-        let (retired, previousAccess) = (replica.retire(), access)
+        let (retired, previousAccess, previousTracker) = (replica.retire(), access, tracker)
         self = Node(
             configuration: configuration, state: state, seed: formation.generator.next(),
             now: context.now, segmentLog: replica.store.segmentLog)
         replica.inheritFiles(retired)
-        access = previousAccess
+        (access, tracker) = (previousAccess, previousTracker)
         context.effects = previous.0 + context.effects
         (context.metrics, gossipFilter) = (previous.1, previous.2)
     }

@@ -33,6 +33,9 @@ package struct Node: ~Copyable {
     var flushes = FlushCoordinator()
     /// Delivers Pub/Sub messages and keyspace notifications.
     package var pubSub = PubSub()
+    /// The two sides of client-side caching: for this node's clients, and as an owner (rule I2).
+    var tracker = KeyTracker()
+    var holders = HolderTable()
     /// Coordinates DBSIZE and SCAN.
     package var keyspaceQueries = KeyspaceQueryCoordinator()
     /// Asks members for their status.
@@ -193,6 +196,8 @@ package struct Node: ~Copyable {
             cancelIngest(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
             pubSub.subscriptions.removeAll(of: session)
+            tracker.close(session, &context)
+            tracker.breakRedirects(to: session, &context)
         case .resolved(let name, let addresses):
             stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }
         case .seedsDiagnosed(let diagnoses): formation.onSeedsDiagnosed(diagnoses, &context)
@@ -203,7 +208,10 @@ package struct Node: ~Copyable {
         }
         dispatchEvents()
         if isHoldingRequests { updateStartupWait(after: event) }
-        if !isBatching { startReady() }
+        if !isBatching {
+            startReady()
+            publishChanges()
+        }
         replica.sendEvictionNotices(&context)
     }
 
@@ -214,6 +222,7 @@ package struct Node: ~Copyable {
             || canStartWaitingRead
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
+        publishChanges()
     }
 
     /// Starts the atomic commands and requests that were held back for batching or for an earlier
@@ -296,6 +305,10 @@ package struct Node: ~Copyable {
             atomicCommands.execute(change, until: deadline, &context, &replica)
         case .readFinished(_, .writeConflict(let id), let outcome):
             writes.handleConflictRead(outcome, of: id, &context, &replica)
+        case .readFinished(let key, .trackedGet(let id), let outcome):
+            finishTrackedRead(key, id, outcome)
+        case .trackedWritesBegan(let keys, let session): beginOwnWrites(of: keys, by: session)
+        case .trackedTransactionFinished(let transaction): finish(transaction)
         case .readFinished(let key, let purpose, let outcome):
             atomicCommands.handleRead(key, purpose, outcome, &context, &replica)
         case .writeFinished(.readRepair(let repair), let partition, let outcome):
@@ -386,7 +399,7 @@ package struct Node: ~Copyable {
             atomicCommands.scanForOrphanChunks(&context, &replica)
             replica.replyCache.expire(now: context.now.instant)
             atomicCommands.updateBlockedKeys(&replica)
-            pubSub.invalidateCaches(&context)
+            tickTracking()
             pubSub.publishKeyEvents(&context, &replica)
             dispatchEvents()
             antiEntropy.expireExchanges(&context, replica)
@@ -424,11 +437,4 @@ package struct Node: ~Copyable {
             if context.topologyVerifiedAt != nil { recovery.resume(&context, replica) }
         }
     }
-}
-
-extension MonotonicAndWallTime {
-    /// The wall time minus one second. An expiry before this time has passed on every clock that is
-    /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
-    /// discarded only after this margin.
-    var safeExpiryCutoff: WallTime { wall + .seconds(-1) }
 }

@@ -221,6 +221,9 @@ public struct NodeLimits: Sendable {
     /// Maximum bytes of unread replies for one client, above which it is disconnected. Default: 64
     /// MiB.
     public var maxClientOutputBytes = 64 << 20
+    /// Maximum memory in bytes for each of the two tables of keys that clients cache. A full table
+    /// invalidates its oldest keys. Default: 64 MiB.
+    public var maxTrackingMemory = 64 << 20
     /// Maximum number of greps that this node coordinates at once. Default: 64.
     public var maxConcurrentGreps = 64
     /// Maximum number of running or queued searches of this node's own data. Default: 64.

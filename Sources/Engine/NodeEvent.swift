@@ -62,6 +62,8 @@ package enum NodeEffect {
     indirect case keys(KeyspaceQueryResult, RequestID)
     /// Delivers a Pub/Sub message to a subscribed Redis client.
     indirect case message(PublishedMessage, to: UInt64)
+    /// Delivers an invalidation message to a Redis client (CLIENT TRACKING).
+    indirect case invalidation(CacheInvalidation, to: UInt64)
     /// Delivers a line to a Redis client in MONITOR mode.
     case monitorLine([UInt8], to: UInt64)
     /// Lists all keys that match a pattern, on behalf of a transaction or script.

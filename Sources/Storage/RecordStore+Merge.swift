@@ -59,10 +59,11 @@ extension RecordStore {
         if mayHaveBeenEvicted, let limit = evictionLimit(source, hash, isCopy: isCopy) {
             return .evicted(limit)
         }
-        let raisesEvents = keyspaceEvents.filter > .none && !isCopy
         let size = source.size
         if let slot, let stored, canOverwrite(slot, stored, with: source, size) {
-            if raisesEvents { recordKeyspaceEvents(of: source, replacing: stored) }
+            if keyChanges.isActive {
+                keyChanges.record(source, hash, replacing: stored, isCopy: isCopy)
+            }
             overwrite(slot, stored, with: source)
             if mayHaveBeenEvicted, source.kind == .value { clearEviction(of: source.key, hash) }
             expiryScan.appended += size
@@ -71,7 +72,9 @@ extension RecordStore {
         guard let address = allocate(for: source, replacing: stored, admission) else {
             return .overloaded
         }
-        if raisesEvents { recordKeyspaceEvents(of: source, replacing: stored) }
+        if keyChanges.isActive {
+            keyChanges.record(source, hash, replacing: stored, isCopy: isCopy)
+        }
         write(source, hash, at: address, replacing: stored, in: slot)
         if mayHaveBeenEvicted, source.kind == .value {
             clearEviction(of: source.key, hash)
@@ -130,6 +133,7 @@ extension RecordStore {
         let address = RecordAddress(slot: slot.pointee)
         let record = segments.bases.record(address)
         guard record.version == version else { return false }
+        if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
         versionHistory.insert(versionOf: record)
         partitions[hash.tableNumber].digest.remove(key: key.bytes, version: version)
         removeFromCounters(record, hash.tableNumber)
@@ -176,22 +180,6 @@ extension RecordStore {
             if expiry != 0 { totals.expiringInternalValues += 1 }
         } else if source.key.first == Self.databasePrefix {
             addToCounters(source.key, number, expires: expiry != 0, by: 1)
-        }
-    }
-
-    mutating func recordKeyspaceEvents(
-        of source: RecordWriter.Source, replacing stored: RecordView?
-    ) {
-        if let stored, !stored.isTombstone {
-            if stored.isExpired(at: source.version.clock.wall) {
-                keyspaceEvents.append(stored, .expired)
-            } else if source.kind == .tombstone {
-                keyspaceEvents.append(stored, .deleted)
-            }
-        }
-        if source.kind == .value, keyspaceEvents.filter == .all {
-            keyspaceEvents.append(
-                source.key, source.partition, source.contentType, .written(source.contentType))
         }
     }
 

@@ -74,7 +74,7 @@ extension RecordStore {
         let hash = hash(of: source.key, partition: source.partition)
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
-        if keyspaceEvents.filter > .none { recordKeyspaceEvents(of: source, replacing: stored) }
+        if keyChanges.isActive { keyChanges.record(source, hash, replacing: stored, isCopy: false) }
         if hasEvicted, stored?.isTombstone ?? true, source.kind == .value {
             clearEviction(of: source.key, hash)
         }

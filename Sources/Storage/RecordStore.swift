@@ -22,7 +22,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var versionHistory = SupersededVersions()
     var chunkDirectory = ChunkDirectory()
     package internal(set) var collections = CollectionRegistry()
-    package var keyspaceEvents = KeyspaceEventBuffer()
+    package var keyChanges = KeyChangeBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
     var corruptOnDisk: [Partition] = []
     /// The number of writes rejected at the memory limit, counting each retry.

@@ -48,6 +48,7 @@ extension ClusterTests {
                 ("auto.removeAfter", "9m", .file), ("rebalance.bandwidth", "7m", .flag),
                 ("rebalance.concurrency", "3", .environment),
                 ("grep.index", "off", .flag), ("grep.maxBytes", "3g", .environment),
+                ("tracking.memory", "3m", .flag),
                 ("grep.maxConcurrent", "9", .file), ("cluster", "orchard", .flag),
                 ("seeds", "127.0.0.2:\(ports[0]),127.0.0.2:\(ports[3])", .environment),
                 ("expect", "1", .file), ("replicas", "2", .flag), ("replace", "plum", .flag),

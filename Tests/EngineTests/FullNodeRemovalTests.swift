@@ -138,9 +138,9 @@ struct FullNodeRemovalTests {
     @Test("a write that is rejected at the memory limit raises no keyspace event")
     func noEvent() {
         let nodes = FullNodes(count: 1, type: "list", elements: 1)
-        nodes.client.test.node.replica.collectKeyEvents(.all)
+        _ = TestRedisClient(nodes.client.test, id: 77).call("SUBSCRIBE", "__keyevent@0__:set")
         let reply = nodes.call([["SET", "new", String(repeating: "g", count: 50_000)]])
-        let events = nodes.client.test.node.replica.takeKeyEvents()
+        let events = nodes.client.test.node.pubSub.keyEvents
         #expect(reply.hasPrefix("-OOM") && events.isEmpty)
     }
 }

@@ -130,18 +130,4 @@ struct PubSubTests {
         client.test.advance(.milliseconds(4))
         #expect(client.proceed() == "*2\r\n$4\r\njobs\r\n$5\r\nfirst\r\n")
     }
-
-    @Test("a client with tracking enabled receives invalidation messages")
-    func tracking() {
-        #expect(client.call("CLIENT", "TRACKING", "ON").hasPrefix("-ERR"))
-        _ = client.call("HELLO", "3")
-        #expect(client.call("CLIENT", "TRACKING", "ON") == "+OK\r\n")
-        client.test.change { $0.pubSub.invalidateCaches(&$0.context) }
-        #expect(client.proceed() == ">2\r\n$10\r\ninvalidate\r\n_\r\n")
-        #expect(client.call("CLIENT", "TRACKING", "OFF") == "+OK\r\n")
-        client.test.node.now = MonotonicAndWallTime(
-            instant: client.test.now.instant + .seconds(1), wall: client.test.now.wall)
-        client.test.change { $0.pubSub.invalidateCaches(&$0.context) }
-        #expect(client.proceed() == "")
-    }
 }

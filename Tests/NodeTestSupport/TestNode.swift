@@ -173,6 +173,8 @@ final class TestRedisClient {
             session.deliver(page, id.number, node: &test.node, output: &output)
         case .message(let message, let client) where client == session.id:
             session.deliver(message, output: &output)
+        case .invalidation(let message, let client) where client == session.id:
+            session.deliver(message, output: &output)
         case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))
         case .listKeys(let pattern, let id):
             session.scanKeys(pattern, for: id.number, node: &test.node)

@@ -30,6 +30,21 @@ extension StoredValue {
         return (hash.text(keyExpiry: expiry), hash.lastFieldExpiry)
     }
 
+    /// Returns the earliest expiry after `time` of a field of an unchunked hash, or of one chunk of
+    /// a hash; nil if there is none.
+    package func firstFieldExpiry(after time: WallTime) -> WallTime? {
+        let text = bytes
+        var first: WallTime?
+        for line in CollectionTextCodec.lineRanges(in: text)
+        where text[line].count(where: { $0 == CollectionTextCodec.tab }) > 1 {
+            guard let expiry = CollectionTextCodec.element(text[line]).expiry, expiry > time else {
+                continue
+            }
+            first = min(first ?? expiry, expiry)
+        }
+        return first
+    }
+
     /// Returns an unchunked value without the hash fields that have expired at `time`, or nil if
     /// nothing is left of it.
     package func unexpired(at time: WallTime) -> StoredValue? {

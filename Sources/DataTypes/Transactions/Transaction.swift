@@ -31,6 +31,10 @@ package struct Transaction: Hashable, Sendable {
     package var permissions: TransactionPermissions?
     /// How many owners must store each key before the reply: QUORUM or ALL.
     package var writeLevel = Consistency.quorum
+    /// The keys that the node must report to the client's cache (CLIENT TRACKING).
+    package var tracking = Tracking.none
+
+    package enum Tracking: Sendable { case none, writes, readsAndWrites }
 
     package init(_ body: Body) { self.body = body }
 

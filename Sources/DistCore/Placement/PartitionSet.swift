@@ -29,6 +29,10 @@ package struct PartitionSet: Hashable, Sendable {
         for index in words.indices { words[index] |= other.words[index] }
     }
 
+    package mutating func formIntersection(_ other: PartitionSet) {
+        for index in words.indices { words[index] &= other.words[index] }
+    }
+
     package mutating func subtract(_ other: PartitionSet) {
         for index in words.indices { words[index] &= ~other.words[index] }
     }

@@ -61,6 +61,9 @@ enum ComponentEvent {
     indirect case rewritten(RewriteTable.Rewrite)
     /// A key on which clients of this node are blocked was written.
     case awaitedKeyWritten(KeyHash)
+    /// The transaction of a client with a cache is about to write these keys.
+    indirect case trackedWritesBegan([Key], session: UInt64)
+    indirect case trackedTransactionFinished(TrackedTransaction)
     /// A transaction or script published a Pub/Sub message.
     case publish([UInt8], to: [UInt8])
     /// A transaction requests the subscriber counts of all nodes.

@@ -168,3 +168,10 @@ package struct NodeContext: ~Copyable {
         return lastID
     }
 }
+
+extension MonotonicAndWallTime {
+    /// The wall time minus one second. An expiry before this time has passed on every clock that is
+    /// accurate to half a second. Reads treat a value as missing as soon as it expires, but it is
+    /// discarded only after this margin.
+    var safeExpiryCutoff: WallTime { wall + .seconds(-1) }
+}

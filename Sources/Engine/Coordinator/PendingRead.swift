@@ -8,6 +8,8 @@ struct PendingRead {
         /// A client's GET, and any identical GETs pipelined directly after it, which share the
         /// reply.
         case get(RequestID, [RequestID])
+        /// The read of a client that caches the result.
+        case trackedGet(RequestID)
         /// A delete. It writes a tombstone after the read, and reports whether the key had a value.
         case delete(RequestID, Consistency, retrying: Version?)
         /// A change of expiry, which rewrites the value that was read.

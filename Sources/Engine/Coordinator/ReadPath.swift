@@ -279,7 +279,8 @@ struct ReadPath: ~Copyable {
         _ replica: inout LocalReplica
     ) {
         switch read.purpose {
-        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict:
+        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
+            .trackedGet:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
         default: break
         }
@@ -305,7 +306,9 @@ struct ReadPath: ~Copyable {
                 read.key, existed: existed, choice ?? versionChoice(after: read, context),
                 level: level, request, until: read.deadline, &context)
         case .expire(let change): expire(read, outcome, change, &context, replica)
-        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict: break
+        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
+            .trackedGet:
+            break
         case .set(let request, var mutation, let level, let keepsExpiry):
             if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
             mutation.versionChoice = versionChoice(after: read, context)
@@ -316,7 +319,7 @@ struct ReadPath: ~Copyable {
         }
     }
 
-    private mutating func entry(
+    mutating func entry(
         _ outcome: ReadCoordinator.Outcome, _ mayBeStale: Bool, _ context: inout NodeContext
     ) -> Entry? {
         guard case .value(let record) = outcome else {
@@ -335,7 +338,9 @@ extension PendingRead.Purpose {
         switch self {
         case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
         case .expire(let change): change.request
-        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict: nil
+        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
+            .trackedGet:
+            nil
         }
     }
 }

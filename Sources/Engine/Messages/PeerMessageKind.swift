@@ -109,6 +109,10 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Accepts whose values are differences from earlier records, and the request for a full one.
     case deltaBatch = 120
     case deltaBaseMissing = 121
+    /// Client-side caching: a node registers its clients' keys with an owner, which invalidates
+    /// them.
+    case track = 122
+    case invalidate = 123
 }
 
 extension PeerMessageKind {
@@ -185,6 +189,8 @@ extension PeerMessageKind {
         case .forwardBatchReply: ForwardBatchReplyMessage.self
         case .deltaBatch: DeltaBatchMessage.self
         case .deltaBaseMissing: DeltaBaseMissingMessage.self
+        case .track: TrackMessage.self
+        case .invalidate: InvalidateMessage.self
         }
     }
 

@@ -94,6 +94,7 @@ package struct NodeMetrics: Sendable {
     package var grep = GrepMetrics()
     package var rebalance = RebalanceMetrics()
     package var access = AccessMetrics()
+    package var tracking = TrackingMetrics()
     package var ingest = IngestMetrics()
     package var http = HTTPMetrics()
     package var httpKeys = HTTPKeyMetrics()

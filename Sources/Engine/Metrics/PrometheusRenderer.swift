@@ -12,6 +12,7 @@ package enum PrometheusRenderer {
         evictions(node, &report)
         ingest(node, &report)
         replyBudget(node, &report)
+        tracking(node, &report)
         cluster(node, &report)
         hints(node, &report)
         antiEntropy(node, &report)

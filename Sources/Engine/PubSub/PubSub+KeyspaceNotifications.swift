@@ -13,6 +13,9 @@ extension PubSub {
     /// notifications, and how often the node repeats it.
     private static let interestTTL = Duration.seconds(15)
     private static let interestInterval = Duration.seconds(5)
+    /// Limits on the events between two calls of `publishKeyEvents`. Further events are dropped.
+    private static let maxKeyEvents = 10_000
+    private static let maxKeyEventBytes = 8 << 20
 
     mutating func subscribe(
         _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8],
@@ -21,8 +24,7 @@ extension PubSub {
         let before = subscriptions.keyEventFilter
         subscriptions.add(kind, name, of: client)
         guard subscriptions.keyEventFilter > before else { return }
-        let wanted = max(replica.store.keyspaceEvents.filter, subscriptions.keyEventFilter)
-        replica.collectKeyEvents(wanted)
+        updateFilter(context, &replica)
         nextInterestAnnouncement = .start
         announceInterest(&context)
     }
@@ -52,27 +54,45 @@ extension PubSub {
         guard message.channel == Self.interestChannel else { return false }
         peerInterestUntil = context.now.instant + Self.interestTTL
         if !message.payload.isEmpty { peerWriteInterestUntil = peerInterestUntil }
-        replica.collectKeyEvents(keyEventFilter(context))
+        updateFilter(context, &replica)
         return true
     }
 
-    private func keyEventFilter(_ context: borrowing NodeContext) -> KeyspaceEventBuffer.Filter {
+    private mutating func updateFilter(
+        _ context: borrowing NodeContext, _ replica: inout LocalReplica
+    ) {
         let now = context.now.instant
-        let others: KeyspaceEventBuffer.Filter =
+        let others: KeyChangeBuffer.Filter =
             now < peerWriteInterestUntil ? .all : now < peerInterestUntil ? .removals : .none
-        return max(subscriptions.keyEventFilter, others)
+        wantedKeyEvents = max(subscriptions.keyEventFilter, others)
+        replica.keyChanges.setFilter(wantedKeyEvents, for: .keyspaceNotifications)
+    }
+
+    /// Keeps the changes that subscribers need. A copy from another owner is not a new change.
+    mutating func collect(_ changes: [KeyChange], _ context: inout NodeContext) {
+        guard wantedKeyEvents > .none else { return }
+        for change in changes where !change.isCopy && change.kind.name != nil {
+            if case .written = change.kind, wantedKeyEvents < .all { continue }
+            guard keyEvents.count < Self.maxKeyEvents, keyEventBytes < Self.maxKeyEventBytes else {
+                context.metrics.tracking.droppedChanges += 1
+                continue
+            }
+            keyEvents.append(change)
+            keyEventBytes += change.key.bytes.count
+        }
     }
 
     /// Publishes the keyspace events collected since the last call. Every owner of a key collects
     /// them, but only one publishes them: the owner that Redis Cluster clients see as the master.
     mutating func publishKeyEvents(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         announceInterest(&context)
-        guard replica.store.keyspaceEvents.filter > .none else { return }
-        for event in replica.takeKeyEvents()
-        where context.master(of: event.partition, replica) == context.id {
-            publishKeyEvent(for: event.key.bytes, event.kind.name, &context)
+        guard wantedKeyEvents > .none else { return }
+        let events = keyEvents
+        (keyEvents, keyEventBytes) = ([], 0)
+        for event in events where context.master(of: event.partition, replica) == context.id {
+            if let name = event.kind.name { publishKeyEvent(for: event.key.bytes, name, &context) }
         }
-        replica.collectKeyEvents(keyEventFilter(context))
+        updateFilter(context, &replica)
     }
 
     /// Returns the stored key that a keyspace notification names in its channel or its payload; nil
@@ -103,11 +123,12 @@ extension PubSub {
     }
 }
 
-extension KeyspaceEventBuffer.Kind {
+extension KeyChange.Kind {
     /// The Redis event name. The actual command is not known here, so a write to a collection is
-    /// reported as the command that creates that type.
-    fileprivate var name: String {
+    /// reported as the command that creates that type. Nil for a change without a notification.
+    fileprivate var name: String? {
         switch self {
+        case .removed, .absentKeyDeleted: nil
         case .deleted: "del"
         case .expired: "expired"
         case .written(let type):

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 
 /// A PUBLISH command that is waiting for the receiver counts of other nodes.
@@ -16,7 +17,11 @@ package struct PubSub {
     /// PUBLISH commands that are waiting for peers, by request ID.
     private var pendingPublishes: [UInt64: PendingPublish] = [:]
     var pendingQueries: [UInt64: PendingSubscribersQuery] = [:]
-    private var nextInvalidation = Instant.start
+    /// The changes that the next `publishKeyEvents` publishes, and the size of their keys.
+    var keyEvents: [KeyChange] = []
+    var keyEventBytes = 0
+    /// The keyspace events that any node's subscribers need.
+    var wantedKeyEvents = KeyChangeBuffer.Filter.none
     /// When this node next announces its interest in keyspace notifications.
     var nextInterestAnnouncement = Instant.start
     /// Until when some peer is assumed to have subscribers to keyspace notifications: to any
@@ -53,18 +58,6 @@ package struct PubSub {
     /// node serves clients before it has joined and after it has left.
     func reachablePeers(_ context: borrowing NodeContext) -> [NodeID] {
         context.peers.all.filter(\.isReachable).map(\.id)
-    }
-
-    /// Tells clients that use client-side caching to flush their whole cache, every 200 ms. Nodes
-    /// do not track which keys a client has read.
-    mutating func invalidateCaches(_ context: inout NodeContext) {
-        guard !subscriptions.trackingClients.isEmpty, nextInvalidation <= context.now.instant else {
-            return
-        }
-        nextInvalidation = context.now.instant + .milliseconds(200)
-        for client in Set(subscriptions.trackingClients.values).sorted() {
-            context.effects.append(.message(.invalidation, to: client))
-        }
     }
 
     private mutating func deliverLocally(

@@ -6,12 +6,7 @@ import GrepvineStorage
 package struct PublishedMessage: Hashable, Sendable {
     package var channel: [UInt8]
     package var pattern: [UInt8]?
-    /// The message; nil in a client-side caching invalidation (CLIENT TRACKING), which tells the
-    /// client to flush its cache.
-    package var payload: [UInt8]?
-
-    package static let invalidation = PublishedMessage(
-        channel: Array("__redis__:invalidate".utf8), payload: nil)
+    package var payload: [UInt8]
 }
 
 /// The Pub/Sub subscriptions of this node's clients. Messages are delivered to current subscribers
@@ -34,9 +29,6 @@ package struct Subscriptions {
 
     private var channels: [[UInt8]: Set<UInt64>] = [:]
     private var patterns: [[UInt8]: Set<UInt64>] = [:]
-    /// Maps each client that uses client-side caching to the connection that receives its
-    /// invalidations.
-    package var trackingClients: [UInt64: UInt64] = [:]
     private var clients: [UInt64: [Kind: Set<[UInt8]>]] = [:]
     private var nameBytes: [UInt64: Int] = [:]
     /// The number of subscriptions to keyspace notifications, and how many of them need write
@@ -54,7 +46,7 @@ package struct Subscriptions {
     }
 
     /// The keyspace events that this node's subscribers need.
-    var keyEventFilter: KeyspaceEventBuffer.Filter {
+    var keyEventFilter: KeyChangeBuffer.Filter {
         writeEventCount > 0 ? .all : keyspaceCount > 0 ? .removals : .none
     }
 
@@ -113,7 +105,6 @@ package struct Subscriptions {
     }
 
     package mutating func removeAll(of client: UInt64) {
-        trackingClients[client] = nil
         for kind in [Kind.channel, .pattern, .shard] {
             for name in names(kind, of: client) { remove(kind, name, of: client) }
         }

@@ -210,6 +210,7 @@ extension LocalReplica {
         flushFences.flushedUpTo = max(flushFences.flushedUpTo, limit)
         for partition in Partition.all { reset(partition, upTo: limit) }
         promises.endAll(upTo: limit)
+        store.keyChanges.recordFlush()
         if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
         return !isPersistent
     }
@@ -354,11 +355,10 @@ extension LocalReplica {
         store.attach(index, to: job)
     }
 
-    mutating func collectKeyEvents(_ filter: KeyspaceEventBuffer.Filter) {
-        store.keyspaceEvents.filter = filter
+    var keyChanges: KeyChangeBuffer {
+        _read { yield store.keyChanges }
+        _modify { yield &store.keyChanges }
     }
-
-    mutating func takeKeyEvents() -> [KeyspaceEventBuffer.Event] { store.keyspaceEvents.take() }
 
     mutating func takeChangedCollections() -> [Key] { store.takeChangedCollections() }
 

@@ -70,7 +70,7 @@ extension Node {
     ) -> ReplyBudget.Estimate {
         var estimate = ReplyBudget.Estimate()
         switch work {
-        case .request(.get(let key, _, _), _, _):
+        case .request(.get(let key, _, _), _, _), .request(.trackedGet(let key, _), _, _):
             estimate.bytes = key.bytes.withUnsafeBytes { expectedBytes($0) }
         case .request(.atomic(let key, let command), _, _): add(command, on: key, to: &estimate)
         case .request: break

@@ -17,6 +17,7 @@ extension Node {
         guard let key = request.orderedKey else {
             return start(request, id, deadline: deadline)
         }
+        if case .trackedGet = request { tracker.open(id.session, nil, &context) }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)
         guard
@@ -71,7 +72,8 @@ extension Node {
                 key, level: level, atLeast: atLeast ?? written, purpose: .get(id, others),
                 deadline: end, &context, &replica)
         case .trackedGet(let key, let atLeast):
-            execute(.get(key, .quorum, atLeast: atLeast), id, after: written, until: end)
+            guard validate(key, id) else { return }
+            startTrackedRead(key, id, atLeast: atLeast ?? written, until: end)
         case .set(let key, let value, let contentType, let expiration, let level, let retrying):
             guard validate(key, id), validate(value, contentType, id),
                 context.requireClusterTime(id),
@@ -163,8 +165,7 @@ extension Node {
         switch request {
         case .get, .set, .delete, .expire, .atomic: break
         case .trackedGet: break
-        case .invalidations:
-            context.reply(.failure(Failure(.notEnabled, "this node tracks no keys")), to: id)
+        case .invalidations(let sequence): tracker.poll(id, after: sequence, &context)
         case .grep(let query):
             guard context.topology != nil else {
                 return context.reply(.failure(notReadyFailure), to: id)

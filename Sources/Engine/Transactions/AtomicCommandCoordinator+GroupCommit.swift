@@ -118,6 +118,6 @@ extension RunningTransaction {
     /// another member.
     fileprivate var mayJoinGroup: Bool {
         !runsAlone && conflicts < 2 && transaction.watched.isEmpty
-            && transaction.blockTimeout == nil
+            && transaction.blockTimeout == nil && transaction.tracking == .none
     }
 }

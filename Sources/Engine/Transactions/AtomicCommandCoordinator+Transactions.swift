@@ -184,6 +184,10 @@ extension AtomicCommandCoordinator {
             run.ballots[key].map { context.records(of: key, value, under: $0) } ?? []
         }
         run.findDroppedChunks()
+        if run.transaction.tracking != .none {
+            context.events.append(
+                .trackedWritesBegan(run.records.map(\.key), session: run.request.session))
+        }
         transactions[id] = run
         beginWriting(id, &context, &replica)
     }
@@ -251,6 +255,10 @@ extension AtomicCommandCoordinator {
             }
         }
         context.reply(response, to: run.request)
+        if run.transaction.tracking != .none {
+            let tracked = TrackedTransaction(run, succeeded: hasSucceeded)
+            context.events.append(.trackedTransactionFinished(tracked))
+        }
         // If it is certain that nothing was written, the followers stay queued.
         let followers = hasSucceeded || !isResolved ? run.followers : []
         let successors =

@@ -114,8 +114,12 @@ struct RPCAuthorization {
     /// Applies a change of the users and tokens. Returns false if the connection must close.
     mutating func revalidate(node: inout Node) -> Bool {
         let scope = caller.permissions.scope(for: .grep)
-        return node.revalidate(&caller)
-            && (!hasStartedGrep || scope == caller.permissions.scope(for: .grep))
+        let selectors = caller.permissions.selectors
+        guard node.revalidate(&caller) else { return false }
+        if selectors != caller.permissions.selectors {
+            node.invalidateTrackedKeys(of: caller.session)
+        }
+        return !hasStartedGrep || scope == caller.permissions.scope(for: .grep)
     }
 }
 

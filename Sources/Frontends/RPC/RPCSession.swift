@@ -94,6 +94,8 @@ package struct RPCSession {
     package mutating func receive(
         _ input: inout IOBuffer, node: inout Node, output: inout IOBuffer, canDefer: Bool = true
     ) {
+        // Direct writes reach the store without `Node.handle`.
+        defer { node.publishChanges() }
         isThrottled = false
         // Check the output size too: a small request can have a large reply, and replica reads
         // reply immediately.

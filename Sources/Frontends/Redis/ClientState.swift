@@ -15,14 +15,16 @@ struct ClientState {
     var database = 0
     /// The client has at least one Pub/Sub subscription.
     var isSubscribed = false
-    /// The client uses client-side caching (CLIENT TRACKING).
-    var isTracking = false
+    /// Set while the client uses client-side caching (CLIENT TRACKING).
+    var tracking: TrackingState?
     /// The commands queued since MULTI; nil outside a transaction.
     var multiState: MultiState?
     var watched: WatchState?
 
     /// Whether even GET and SET must be dispatched through the command table.
-    var needsGeneralPath: Bool { multiState != nil || isSubscribed || isTracking || database > 0 }
+    var needsGeneralPath: Bool {
+        multiState != nil || isSubscribed || tracking != nil || database > 0
+    }
 
     /// True for a subscribed RESP2 client. It cannot distinguish messages from replies, so most
     /// commands are rejected.

@@ -112,6 +112,7 @@ extension RedisConnection {
     ) {
         reply(&output) { $0.appendArrayHeader(plan.steps.count) }
         let limit = output.count + queue.bytes + ExecPlan.maxReplySize
+        let oldTracking = state.tracking?.options
         for step in plan.steps {
             recordCall(step.spec.number)
             if commandStats.isMonitored, !step.spec.traits.contains(.skipMonitor) {
@@ -145,8 +146,9 @@ extension RedisConnection {
                 }
             }
         }
-        if state.isTracking, plan.steps.contains(where: \.spec.isWrite) {
-            deliver(.invalidation, output: &output)
+        // The block's reads ran before its CLIENT TRACKING, and were not tracked.
+        if state.tracking?.options != oldTracking, !plan.dataCommands.isEmpty {
+            node.invalidateTrackedKeys(of: id)
         }
     }
 

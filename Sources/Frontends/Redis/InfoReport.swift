@@ -63,6 +63,8 @@ enum InfoReport {
                 node.context.metrics.openConnections - node.context.metrics.peerConnections),
             "maxclients": String(node.context.metrics.process.clientLimit),
             "blocked_clients": String(node.blockedClients),
+            "tracking_clients": String(node.trackingClientCount),
+            "tracking_total_keys": String(node.trackedKeyCount),
         ])
     }
 

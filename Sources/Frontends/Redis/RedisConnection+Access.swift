@@ -31,11 +31,12 @@ extension RedisConnection {
             kill(node: &node)
             return false
         }
+        revalidateTracking(node: &node)
         return true
     }
 
-    /// Returns whether the caller may continue its subscriptions, its MONITOR and its blocking
-    /// command.
+    /// Returns whether the caller may continue its subscriptions, its MONITOR, its client-side
+    /// caching and its blocking command.
     func keepsStandingRights(node: inout Node) -> Bool {
         var commands: [[[UInt8]]] = []
         let kinds: [(Subscriptions.Kind, String)] = [
@@ -49,6 +50,9 @@ extension RedisConnection {
         if commandStats.isMonitor(id) {
             commandStats.addMonitor(id, permissions: caller.permissions)
             commands.append([Array("monitor".utf8)])
+        }
+        if state.tracking != nil {
+            commands.append(["client", "tracking", "on"].map { Array($0.utf8) })
         }
         for transaction in transactions.values where transaction.blockTimeout != nil {
             if case .command(let command) = transaction.body { commands.append(command) }

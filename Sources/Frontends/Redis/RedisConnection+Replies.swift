@@ -13,6 +13,8 @@ extension RedisConnection {
     ) {
         var size = 0
         lastActivityTime = node.now
+        if ownWrites.hasInFlight { finishOwnWrite(response, number, node: &node) }
+        defer { if !deferredPushes.isEmpty { releasePushes(&output) } }
         if let login = pendingLogin, login.number == number {
             return finish(login, response, node: &node, output: &output)
         }
@@ -93,33 +95,50 @@ extension RedisConnection {
     /// A subscriber is disconnected when its output buffer reaches this many bytes, as in Redis.
     private static let maxPubSubOutput = 32 << 20
 
-    /// Sends a Pub/Sub or invalidation message, after the replies to all earlier commands.
+    /// Returns whether the output has room for a push message, and closes the connection if not.
+    func hasRoomForPush(_ output: borrowing IOBuffer) -> Bool {
+        guard output.count + queue.bytes + deferredPushes.count >= Self.maxPubSubOutput else {
+            return true
+        }
+        isClosing = true
+        return false
+    }
+
+    /// Sends a push message after the replies to all earlier commands, including a command whose
+    /// requests have been submitted only in part.
+    ///
+    /// - Parameter waitsForExec: Whether the message must also follow the reply to a running EXEC.
+    func push(_ output: inout IOBuffer, waitsForExec: Bool, _ write: (inout IOBuffer) -> Void) {
+        guard isInsideReply || waitsForExec && isExecRunning else { return reply(&output, write) }
+        var message = IOBuffer()
+        write(&message)
+        deferredPushes += message.bytes
+    }
+
+    /// Sends the deferred push messages, unless they must still wait.
+    func releasePushes(_ output: inout IOBuffer) {
+        guard !isInsideReply, !isExecRunning else { return }
+        let messages = deferredPushes
+        deferredPushes = []
+        reply(&output) { $0.append(messages) }
+    }
+
+    private var isInsideReply: Bool { pendingCommand?.sentCount ?? 0 > 0 }
+
+    private var isExecRunning: Bool { barrierRequest.flatMap { queue.pendingExec($0) } != nil }
+
+    /// Sends a Pub/Sub message, after the replies to all earlier commands.
     package func deliver(_ message: PublishedMessage, output: inout IOBuffer) {
-        guard mayReceive(message) else { return }
-        guard output.count + queue.bytes < Self.maxPubSubOutput else {
-            isClosing = true
-            return
-        }
-        if message.payload == nil, state.version == .three {
-            return reply(&output) {
-                $0.appendPushHeader(2, state.version)
-                $0.appendBulk("invalidate")
-                $0.appendNull(state.version)
-            }
-        }
+        guard mayReceive(message), hasRoomForPush(output) else { return }
         let prefix = Subscriptions.shardPrefix
         let isShardChannel = message.channel.starts(with: prefix)
-        reply(&output) {
+        push(&output, waitsForExec: false) {
             $0.appendPushHeader(message.pattern == nil ? 3 : 4, state.version)
             $0.appendBulk(
                 isShardChannel ? "smessage" : message.pattern == nil ? "message" : "pmessage")
             if let pattern = message.pattern { $0.appendBulk(pattern) }
             $0.appendBulk(Array(message.channel.dropFirst(isShardChannel ? prefix.count : 0)))
-            if let payload = message.payload {
-                $0.appendBulk(payload)
-            } else {
-                $0.appendNullArray(state.version)
-            }
+            $0.appendBulk(message.payload)
         }
     }
 
@@ -143,6 +162,7 @@ extension RedisConnection {
                 commandStats.recordReply(command, for: self, now: lastActivityTime)
             }
             queue.remove(count)
+            if ownWrites.hasFinished { appendOwnInvalidations(to: &output) }
         }
         if queue.isEmpty { barrierRequest = nil }
         let count = queue.partialPartCount

@@ -38,6 +38,8 @@ extension RedisConnection {
         }
         input.consume(pendingCommand.length)
         if case .nextCommand = replySuppression { replySuppression = .none }
+        queue.isSuppressed = false
+        if !deferredPushes.isEmpty { releasePushes(&output) }
         flush(&output, node: &node)
         return !isClosing
     }
@@ -69,7 +71,7 @@ extension RedisConnection {
             if pendingCommand.isBarrier { barrierRequest = id.number }
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
-            if pendingCommand.isRead,
+            if pendingCommand.isRead, !state.cachesReply,
                 beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: &node)
             {
                 continue
@@ -87,6 +89,9 @@ extension RedisConnection {
             case .transaction(var transaction):
                 transaction.permissions = TransactionPermissions(
                     user: caller.name, rights: caller.permissions)
+                if state.tracking != nil {
+                    transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
+                }
                 transactions[id.number] = transaction
                 queue.append(pendingCommand.format, state.version)
                 node.run(transaction, id)
@@ -99,6 +104,7 @@ extension RedisConnection {
                 queue.append(
                     pendingCommand.format, state.version,
                     isLast: pendingCommand.sentCount == pendingCommand.requestCount, size: size)
+                if state.tracking != nil { request = tracked(request, id, node: &node) }
                 node.handle(.request(request, id, deadline: nil), at: node.now)
             }
         }

@@ -82,6 +82,11 @@ package final class RedisConnection {
     /// The batch of commands that `prepare` parsed ahead of time, for the next `receive` to
     /// execute.
     @exclusivity(unchecked) var prepared: ParsedBatch?
+    @exclusivity(unchecked) var ownWrites = OwnWrites()
+    /// Whether the client has cached a key of another database under its prefixed name.
+    var usesStoredNames = false
+    /// Encoded push messages that wait for the end of a reply.
+    @exclusivity(unchecked) var deferredPushes: [UInt8] = []
     /// Buffer for encoding a reply that must be queued behind earlier ones.
     private var scratch = IOBuffer()
 
@@ -351,6 +356,10 @@ package final class RedisConnection {
         if spec.mayNeedAudit {
             audit(spec, count: arguments.count, node: &node) { Array(arguments[$0]) }
         }
+        if state.tracking != nil {
+            let queued = spec.name == "exec" ? state.multiState?.commands : nil
+            state.tracking?.begin(spec, queued: queued)
+        }
         spec.handler(RedisCommandContext(self), arguments, &node, &output)
         if !queue.isEmpty, !spec.traits.contains(.skipMonitor) {
             queue.attach(CommandLatencyTimer(spec.number, arguments, at: node.now.instant))
@@ -359,7 +368,6 @@ package final class RedisConnection {
             pendingCommand?.argumentRanges = arguments.savedRanges
             pendingCommand?.length = command.length
         }
-        if state.isTracking, spec.isWrite { deliver(.invalidation, output: &output) }
     }
 
     /// Sends a command to all clients in MONITOR mode.
@@ -392,18 +400,17 @@ package final class RedisConnection {
         let counts = [Subscriptions.Kind.channel, .pattern, .shard].map {
             subscriptions.names($0, of: id).count
         }
-        let redirection = subscriptions.trackingClients[id].map { $0 == id ? "0" : "\($0)" } ?? "-1"
         // Keep Redis's field order, because some client libraries read the fields by position.
         let local = localAddress?.description ?? ""
         return "id=\(id) addr=\(address) laddr=\(local) fd=-1 name=\(state.name)"
-            + " age=\(age) idle=\(idle) flags=\(state.isSubscribed ? "P" : "N")"
+            + " age=\(age) idle=\(idle) flags=\(state.flags)"
             + " db=\(state.database) sub=\(counts[0]) psub=\(counts[1]) ssub=\(counts[2])"
             + " multi=\(state.multiState?.commands.count ?? -1)"
             + " watch=\(state.watched?.keys.count ?? 0) qbuf=0 qbuf-free=0 argv-mem=0"
             + " multi-mem=\(state.multiState?.bytes ?? 0) rbs=0 rbp=0 obl=0"
             + " oll=\(queue.count) omem=0 tot-mem=0 events=r"
             + " cmd=\(RESPCommandSpec.table[lastCommand].name)"
-            + " user=\(caller.name) redir=\(redirection) resp=\(state.version.rawValue)"
+            + " user=\(caller.name) redir=\(state.redirection) resp=\(state.version.rawValue)"
             + " lib-name=\(state.library.name) lib-ver=\(state.library.version)\n"
     }
 

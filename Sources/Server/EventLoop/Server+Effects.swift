@@ -73,6 +73,10 @@ extension Server {
             guard let session = sessions[client] else { return }
             session.deliver(message)
             markDirty(session)
+        case .invalidation(let message, let client):
+            guard let session = sessions[client] else { return }
+            session.deliver(message)
+            markDirty(session)
         case .monitorLine(let line, let client):
             guard let session = sessions[client] else { return }
             session.deliver(line: line)

@@ -197,6 +197,11 @@ final class ServerSession {
         isClosing = isClosing || resp?.isClosing == true
     }
 
+    func deliver(_ message: CacheInvalidation) {
+        resp?.deliver(message, output: &connection.output)
+        isClosing = isClosing || resp?.isClosing == true
+    }
+
     func deliver(line: [UInt8]) { resp?.deliver(line: line, output: &connection.output) }
 
     func find(_ pattern: [UInt8], for number: UInt64, node: inout Node) {

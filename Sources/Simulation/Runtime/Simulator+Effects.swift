@@ -66,7 +66,8 @@ extension Simulator {
                 return reply(response, to: id, from: machine)
             }
             reply(response, id.number, on: link, from: process)
-        case .keys, .listKeys, .message, .monitorLine, .listClients, .disconnect: break
+        case .keys, .listKeys, .message, .invalidation, .monitorLine, .listClients, .disconnect:
+            break
         case .datagram(let bytes, let address):
             send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
         case .keyring(let effect):

@@ -271,7 +271,7 @@ extension RecordStore {
             contentType: record.contentType, partition: record.partition,
             value: UnsafeRawBufferPointer(start: nil, count: 0))
         guard let address = segments.append(source.size, mayUseReserve: true) else { return false }
-        keyspaceEvents.append(record, .expired)
+        if keyChanges.isActive { keyChanges.record(.expired, of: record, index.hash(of: record)) }
         RecordWriter.write(source, at: segments.bases.pointer(address))
         let number = Int(source.partition.number)
         removeFromCounters(record, number)

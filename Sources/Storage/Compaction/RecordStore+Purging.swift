@@ -88,6 +88,7 @@ extension RecordStore {
     mutating func remove(_ address: RecordAddress, _ hash: KeyHash) {
         guard let slot = index.slot(at: address, hash) else { return }
         let record = segments.bases.record(address)
+        if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
         versionHistory.insert(versionOf: record)
         partitions[hash.tableNumber].digest.remove(
             key: record.key.bytes, version: record.version)

@@ -133,6 +133,11 @@ extension Setting {
             "Whether to index data that has stopped changing, to speed up grep. Takes memory of "
                 + "about a sixth of the data size; results are the same either way."),
         Setting(
+            key: "tracking.memory", .bytes(1...(1 << 40)), to: \.node.limits.maxTrackingMemory,
+            .limits, for: nodes,
+            "Memory limit for each of the two tables of keys that clients cache; a full table "
+                + "invalidates its oldest keys."),
+        Setting(
             key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
             for: nodes,
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "

@@ -34,13 +34,10 @@ enum ClientSubcommands {
                 client.reply(&output) { $0.appendError(error.text) }
             }
         case ("KILL", 3...): kill(client, arguments, &node, &output)
-        case ("GETREDIR", 2):
-            let target = node.pubSub.subscriptions.trackingClients[client.id]
-            client.reply(&output) {
-                $0.appendInteger(target.map { $0 == client.id ? 0 : Int64(clamping: $0) } ?? -1)
-            }
-        case ("TRACKING", 3...): setTracking(client, arguments, node: &node, &output)
-        case ("TRACKINGINFO", 2): trackingInfo(client, node, &output)
+        case ("GETREDIR", 2): client.reply(&output) { $0.appendInteger(client.state.redirection) }
+        case ("TRACKING", 3...):
+            TrackingSubcommands.setTracking(client, arguments, node: &node, &output)
+        case ("TRACKINGINFO", 2): TrackingSubcommands.describe(client, &output)
         case ("REPLY", 3):
             setReplyMode(client, String(argument: arguments[2]).uppercasedKeyword, &output)
         case ("UNBLOCK", 3...4):
@@ -51,13 +48,17 @@ enum ClientSubcommands {
             else { return client.reply(&output) { $0.appendError("ERR syntax error") } }
             let wasUnblocked = node.unblock(target, withError: reason == "ERROR")
             client.reply(&output) { $0.appendInteger(wasUnblocked ? 1 : 0) }
-        case ("CACHING", 3): client.reply(&output) { $0.appendOK() }
+        case ("CACHING", 3): TrackingSubcommands.setCaching(client, arguments, &output)
         case ("NO-EVICT", 3), ("NO-TOUCH", 3), ("CAPA", 3...):
             client.reply(&output) { $0.appendOK() }
         case ("HELP", 2):
             client.replyWithHelp(
                 "CLIENT",
                 [
+                    (
+                        "CACHING (YES|NO)",
+                        "Turn tracking on or off for the next command, in OPTIN or OPTOUT mode."
+                    ),
                     ("GETNAME", "Return the name of the current connection."),
                     ("ID", "Return the ID of the current connection."),
                     (
@@ -90,9 +91,9 @@ enum ClientSubcommands {
                     ),
                     ("SETNAME <name>", "Set the name of the current connection."),
                     (
-                        "TRACKING (ON|OFF) [REDIRECT <id>]",
-                        "Control client-side caching. The client's entire cache is"
-                            + " invalidated five times per second."
+                        "TRACKING (ON|OFF) [REDIRECT <id>] [BCAST] [PREFIX <prefix> ...] [OPTIN]"
+                            + " [OPTOUT] [NOLOOP]",
+                        "Control the invalidation messages for client-side caching."
                     ),
                     (
                         "TRACKINGINFO",
@@ -126,56 +127,6 @@ enum ClientSubcommands {
             client.reply(&output) { $0.appendOK() }
         default: client.reply(&output) { $0.appendError("ERR syntax error") }
         }
-    }
-
-    private static func trackingInfo(
-        _ client: RedisCommandContext, _ node: borrowing Node, _ output: inout IOBuffer
-    ) {
-        let target = node.pubSub.subscriptions.trackingClients[client.id]
-        client.reply(&output) {
-            $0.appendMapHeader(3, client.state.version)
-            $0.appendBulk("flags")
-            $0.appendSetHeader(1, client.state.version)
-            $0.appendBulk(target == nil ? "off" : "on")
-            $0.appendBulk("redirect")
-            $0.appendInteger(target.map { $0 == client.id ? 0 : Int64(clamping: $0) } ?? -1)
-            $0.appendBulk("prefixes")
-            $0.appendArrayHeader(0)
-        }
-    }
-
-    /// Implements CLIENT TRACKING. Options that select keys or prefixes are ignored, because every
-    /// invalidation message covers all keys.
-    private static func setTracking(
-        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
-        _ output: inout IOBuffer
-    ) {
-        let options = arguments.map { String(argument: $0).uppercasedKeyword }
-        guard options[2] == "ON" || options[2] == "OFF" else {
-            return client.reply(&output) { $0.appendError("ERR syntax error") }
-        }
-        var target = client.id
-        if let position = options.firstIndex(of: "REDIRECT") {
-            guard position + 1 < options.count, let other = UInt64(options[position + 1]) else {
-                return client.reply(&output) { $0.appendError("ERR syntax error") }
-            }
-            // Another user's connection must not receive messages that it has not asked for.
-            let isOwn = client.commandStats.users[other] == client.caller.name
-            guard isOwn || client.caller.permissions.isUnrestricted else {
-                return client.reply(&output) {
-                    $0.appendError("ERR The client ID you want redirect to does not exist")
-                }
-            }
-            target = other
-        } else if client.state.version == .two, options[2] == "ON" {
-            return client.reply(&output) {
-                $0.appendError(
-                    "ERR CLIENT TRACKING ON without REDIRECT requires RESP3; send HELLO 3 first")
-            }
-        }
-        node.pubSub.subscriptions.trackingClients[client.id] = options[2] == "ON" ? target : nil
-        client.state.isTracking = options[2] == "ON" && target == client.id
-        client.reply(&output) { $0.appendOK() }
     }
 
     private static func setInfo(

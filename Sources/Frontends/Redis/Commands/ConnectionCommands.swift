@@ -81,6 +81,7 @@ enum ConnectionCommands {
     ) {
         client.state = ClientState(library: client.state.library)
         node.pubSub.subscriptions.removeAll(of: client.id)
+        node.stopTracking(client.id)
         client.commandStats.forget(client.id)
         client.logOut(node: &node)
         client.replySuppression = .none

@@ -59,7 +59,10 @@ enum DataCommands {
             let command =
                 arguments.count == 2
                 ? withoutArguments : AtomicCommand(named: withoutArguments.arguments[0], arguments)
-            let needsPaxos = readsElements && node.mayBeChunked(arguments[1], readBy: client.id)
+            // A tracked read fetches the root first, and is repeated if it needs chunks.
+            let needsPaxos =
+                readsElements && !client.state.cachesReply
+                && node.mayBeChunked(arguments[1], readBy: client.id)
             client.submit(
                 PendingCommand(
                     needsPaxos ? .atomic(command, key: 1) : .get,
@@ -75,6 +78,14 @@ enum DataCommands {
     ) {
         let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
         let command = AtomicCommand(named: name, arguments)
+        guard !client.state.needsOwnVersions else {
+            let transaction = Transaction(.command(arguments.map { Array($0) }))
+            return client.submit(
+                PendingCommand(
+                    .transaction(transaction), command.writeFormat, requestCount: 1, isBarrier: true
+                ),
+                arguments, node: &node, output: output)
+        }
         client.submit(
             PendingCommand(.atomic(command, key: 1), command.writeFormat, requestCount: 1),
             arguments, node: &node, output: output)

@@ -68,6 +68,12 @@ struct RedisCommandContext {
         return request
     }
 
+    /// Sends the request for a reply that was reserved with `reserveReply`.
+    func submit(_ request: Request, _ id: RequestID, node: inout Node) {
+        let request = state.tracking == nil ? request : connection.tracked(request, id, node: &node)
+        node.handle(.request(request, id, deadline: nil), at: node.now)
+    }
+
     /// Writes the reply to EXEC, given the replies of its transaction.
     func finishExec(
         _ plan: ExecPlan, replies: [CommandReply], node: inout Node, output: inout IOBuffer

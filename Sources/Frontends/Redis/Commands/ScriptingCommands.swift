@@ -58,8 +58,9 @@ enum ScriptingCommands {
         let values = (3 + Int(keys)..<arguments.count).map { Array(arguments[$0]) }
         let names = (3..<3 + Int(keys)).map { Array(arguments[$0]) }
         let requestKind: PendingCommand.RequestKind
-        // An atomic command may run on another node, which does not know the caller's rights.
-        if keys == 1, client.state.database == 0, !isReadOnly,
+        // An atomic command may run on another node, which does not know the caller's rights and
+        // does not report the keys that the script reads.
+        if keys == 1, client.state.database == 0, !isReadOnly, client.state.tracking == nil,
             client.caller.permissions.isUnrestricted, Key.isValid(names[0])
         {
             requestKind = .atomic(AtomicCommand([evalName, text] + values), key: 3)

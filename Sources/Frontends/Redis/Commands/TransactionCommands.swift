@@ -159,13 +159,13 @@ enum TransactionCommands {
             return client.reply(&output) { $0.appendArrayHeader(0) }
         }
         if let (key, atomicCommands) = singleKeyCommands(of: multiState),
-            watched.map({ $0.keys == [key] }) ?? true
+            watched.map({ $0.keys == [key] }) ?? true,
+            !client.state.needsOwnVersions || !atomicCommands.contains(where: \.mayWrite)
         {
             let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }
             let atomicCommand = AtomicCommand(batching: atomicCommands, if: condition ?? .always)
             let id = client.reserveReply(.nullableArray, size: multiState.bytes)
-            return node.handle(
-                .request(.atomic(key, atomicCommand), id, deadline: nil), at: node.now)
+            return client.submit(.atomic(key, atomicCommand), id, node: &node)
         }
         let plan = ExecPlan(multiState.commands, node: &node)
         guard !plan.dataCommands.isEmpty || watched != nil else {

@@ -1,0 +1,182 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineTransport
+
+/// The subcommands of CLIENT that control client-side caching.
+enum TrackingSubcommands {
+    private static let maxPrefixes = 256
+    private static let maxPrefixLength = 1024
+
+    /// Implements CLIENT TRACKING.
+    static func setTracking(
+        _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
+        _ output: inout IOBuffer
+    ) {
+        do throws(RESPArgumentError) {
+            let request = try Request(arguments)
+            if let target = request.redirect { try checkRedirect(from: client, to: target) }
+            switch keyword(arguments[2]) {
+            case "ON":
+                let tracking = try request.applied(to: client)
+                client.state.tracking = tracking
+                node.startTracking(client.id, tracking.options)
+            case "OFF":
+                client.state.tracking = nil
+                node.stopTracking(client.id)
+            default: throw .syntax
+            }
+            client.reply(&output) { $0.appendOK() }
+        } catch {
+            client.reply(&output) { $0.appendError(error.text) }
+        }
+    }
+
+    /// Implements CLIENT CACHING.
+    static func setCaching(
+        _ client: RedisCommandContext, _ arguments: RESPArguments, _ output: inout IOBuffer
+    ) {
+        let error: String? =
+            switch (client.state.tracking?.selection, keyword(arguments[2])) {
+            case (nil, _):
+                "ERR CLIENT CACHING can be called only when the client is in tracking mode with"
+                    + " OPTIN or OPTOUT mode enabled"
+            case (.optIn?, "YES"), (.optOut?, "NO"): nil
+            case (_, "YES"):
+                "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode."
+            case (_, "NO"):
+                "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode."
+            default: RESPArgumentError.syntax.text
+            }
+        if let error { return client.reply(&output) { $0.appendError(error) } }
+        client.state.tracking?.isOverridden = true
+        client.reply(&output) { $0.appendOK() }
+    }
+
+    /// Implements CLIENT TRACKINGINFO.
+    static func describe(_ client: RedisCommandContext, _ output: inout IOBuffer) {
+        let flags = client.state.tracking?.flags ?? ["off"]
+        let prefixes = client.state.tracking?.options.prefixes ?? []
+        client.reply(&output) {
+            $0.appendMapHeader(3, client.state.version)
+            $0.appendBulk("flags")
+            $0.appendSetHeader(flags.count, client.state.version)
+            for flag in flags { $0.appendBulk(flag) }
+            $0.appendBulk("redirect")
+            $0.appendInteger(client.state.redirection)
+            $0.appendBulk("prefixes")
+            $0.appendArrayHeader(prefixes.count)
+            for prefix in prefixes { $0.appendBulk(prefix) }
+        }
+    }
+
+    private static func checkRedirect(
+        from client: RedisCommandContext, to target: UInt64
+    ) throws(RESPArgumentError) {
+        // Another user's connection must not receive messages that it has not asked for.
+        guard let user = client.commandStats.users[target],
+            user == client.caller.name || client.caller.permissions.isUnrestricted
+        else {
+            throw RESPArgumentError(text: "ERR The client ID you want redirect to does not exist")
+        }
+    }
+
+    private static func keyword(_ argument: UnsafeRawBufferPointer) -> String {
+        String(decoding: argument.prefix(16), as: UTF8.self).uppercasedKeyword
+    }
+
+    /// The options of one call of CLIENT TRACKING.
+    private struct Request {
+        var redirect: UInt64?
+        var prefixes: [[UInt8]] = []
+        var flags: Set<String> = []
+
+        init(_ arguments: RESPArguments) throws(RESPArgumentError) {
+            var index = 3
+            while index < arguments.count {
+                let (option, hasValue) = (keyword(arguments[index]), index + 1 < arguments.count)
+                index += 1
+                switch option {
+                case "BCAST", "OPTIN", "OPTOUT", "NOLOOP":
+                    flags.insert(option)
+                    continue
+                case "PREFIX" where hasValue: prefixes.append(Array(arguments[index]))
+                case "REDIRECT" where hasValue:
+                    guard redirect == nil else {
+                        throw Self.error("A client can only redirect to a single other client")
+                    }
+                    guard let id = Int64(String(argument: arguments[index])) else {
+                        throw .notInteger
+                    }
+                    redirect = UInt64(clamping: id)
+                default: throw .syntax
+                }
+                index += 1
+            }
+        }
+
+        /// Returns the client's state after tracking is turned on. Prefixes accumulate.
+        func applied(to client: RedisCommandContext) throws(RESPArgumentError) -> TrackingState {
+            let (old, isBroadcast) = (client.state.tracking, flags.contains("BCAST"))
+            let selection: TrackingState.Selection =
+                flags.contains("OPTIN") ? .optIn : flags.contains("OPTOUT") ? .optOut : .all
+            let advice =
+                "before disabling tracking for this client, and then re-enabling it with a"
+                + " different mode."
+            guard isBroadcast || prefixes.isEmpty else {
+                throw Self.error("PREFIX option requires BCAST mode to be enabled")
+            }
+            guard old?.options.isBroadcast ?? isBroadcast == isBroadcast else {
+                throw Self.error("You can't switch BCAST mode on/off " + advice)
+            }
+            guard !isBroadcast || selection == .all else {
+                throw Self.error("OPTIN and OPTOUT are not compatible with BCAST")
+            }
+            guard !flags.isSuperset(of: ["OPTIN", "OPTOUT"]) else {
+                throw Self.error("You can't use both OPTIN and OPTOUT")
+            }
+            if let old, old.selection != .all, selection != .all, old.selection != selection {
+                throw Self.error("You can't switch OPTIN/OPTOUT mode " + advice)
+            }
+            guard redirect != nil || client.state.version == .three else {
+                throw Self.error(
+                    "CLIENT TRACKING ON without REDIRECT requires RESP3; send HELLO 3 first")
+            }
+            var tracking = TrackingState(selection: selection, for: client.caller)
+            tracking.options.redirect = redirect
+            tracking.options.skipsOwnWrites = flags.contains("NOLOOP")
+            if isBroadcast {
+                tracking.options.prefixes = try addingPrefixes(to: old?.options.prefixes ?? [])
+            }
+            return tracking
+        }
+
+        private func addingPrefixes(to old: [[UInt8]]) throws(RESPArgumentError) -> [[UInt8]] {
+            guard old.count + prefixes.count <= maxPrefixes,
+                prefixes.allSatisfy({ $0.count <= maxPrefixLength })
+            else {
+                throw Self.error(
+                    "a client can have at most \(maxPrefixes) prefixes of \(maxPrefixLength) bytes")
+            }
+            for (index, prefix) in prefixes.enumerated() {
+                let others = [
+                    ("an existing", old[...]), ("another provided", prefixes[(index + 1)...]),
+                ]
+                for (origin, list) in others {
+                    let other = list.first { $0.starts(with: prefix) || prefix.starts(with: $0) }
+                    guard let other else { continue }
+                    throw Self.error(
+                        "Prefix '\(String(decoding: prefix, as: UTF8.self))' overlaps with"
+                            + " \(origin) prefix '\(String(decoding: other, as: UTF8.self))'."
+                            + " Prefixes for a single client must not overlap.")
+                }
+            }
+            return Set(old + (prefixes.isEmpty ? [[]] : prefixes)).sorted {
+                $0.lexicographicallyPrecedes($1)
+            }
+        }
+
+        private static func error(_ text: String) -> RESPArgumentError {
+            RESPArgumentError(text: "ERR " + text)
+        }
+    }
+}

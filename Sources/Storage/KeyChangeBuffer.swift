@@ -1,0 +1,139 @@
+package import GrepvineDistCore
+
+/// One change to a key that clients can see, as one replica has stored it.
+package struct KeyChange {
+    package enum Kind: Equatable, Sendable {
+        /// The key was written with a value of this type.
+        case written(ContentType)
+        case deleted, expired
+        /// The value was removed without a tombstone: by eviction or FLUSHALL, with its partition,
+        /// or because it was corrupt.
+        case removed
+        /// A tombstone was stored for a key that had no value on this replica.
+        case absentKeyDeleted
+    }
+
+    package let key: Key
+    package let partition: Partition
+    /// The version of the new record, or of the value that has expired or was removed.
+    package let version: Version
+    package let kind: Kind
+    /// Whether anti-entropy or recovery copied the record from another owner.
+    package let isCopy: Bool
+}
+
+/// The source of all changes to a store's keys (rule I1). It records only what its listeners have
+/// asked for, and reports it when it has had to drop changes.
+package struct KeyChangeBuffer {
+    /// Selects changes of all keys by their kind. Each level includes the previous one.
+    package enum Filter: Int, Comparable, Sendable {
+        case none
+        /// Deletions and expirations.
+        case removals
+        case all
+
+        package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
+    }
+
+    /// A consumer that has a filter of its own.
+    package enum Listener: Int, CaseIterable {
+        case keyspaceNotifications, broadcastTracking
+    }
+
+    /// The changes since the last call of `take`, in the order in which they were stored.
+    package struct Batch {
+        package fileprivate(set) var changes: [KeyChange] = []
+        /// The number of changes that did not fit, and their partitions.
+        package fileprivate(set) var droppedCount = 0
+        package fileprivate(set) var incomplete = PartitionSet()
+        /// Whether FLUSHALL was applied.
+        package fileprivate(set) var hasFlush = false
+        fileprivate var keyBytes = 0
+    }
+
+    private static let maxChanges = 10_000
+    private static let maxKeyBytes = 8 << 20
+
+    /// Whether anything is recorded. The store checks only this flag while nobody listens.
+    private(set) var isActive = false
+    /// Whether `take` has anything to return.
+    package private(set) var hasBatch = false
+    /// The widest of the listeners' filters.
+    package private(set) var filter = Filter.none
+    private var filters = Listener.allCases.map { _ in Filter.none }
+    /// The keys whose changes are recorded whatever the filter is. Keys with equal hashes are
+    /// counted.
+    private var watched: [KeyHash: Int] = [:]
+    private var batch = Batch()
+
+    package mutating func setFilter(_ filter: Filter, for listener: Listener) {
+        filters[listener.rawValue] = filter
+        self.filter = filters.reduce(.none, max)
+        isActive = self.filter > .none || !watched.isEmpty
+    }
+
+    package mutating func watch(_ hash: KeyHash) {
+        watched[hash, default: 0] += 1
+        isActive = true
+    }
+
+    package mutating func unwatch(_ hash: KeyHash) {
+        watched[hash] = watched[hash].flatMap { $0 > 1 ? $0 - 1 : nil }
+        if watched.isEmpty { unwatchAll() }
+    }
+
+    package mutating func unwatchAll() { (watched, isActive) = ([:], filter > .none) }
+
+    /// Records that FLUSHALL was applied. The removed values are reported separately.
+    package mutating func recordFlush() { (batch.hasFlush, hasBatch) = (true, true) }
+
+    package mutating func take() -> Batch {
+        defer { (batch, hasBatch) = (Batch(), false) }
+        return batch
+    }
+
+    /// Records the changes that a new record makes.
+    @inline(never)
+    mutating func record(
+        _ source: RecordWriter.Source, _ hash: KeyHash, replacing stored: RecordView?, isCopy: Bool
+    ) {
+        var kind: KeyChange.Kind =
+            source.kind == .value ? .written(source.contentType) : .absentKeyDeleted
+        if let stored, !stored.isTombstone {
+            if stored.isExpired(at: source.version.clock.wall) {
+                record(.expired, of: stored, hash, isCopy: isCopy)
+            } else if source.kind == .tombstone, !stored.contentType.isHidden {
+                kind = .deleted
+            }
+        }
+        guard !source.contentType.isHidden else { return }
+        append(kind, source.key, hash, source.version, isCopy: isCopy)
+    }
+
+    /// Records that a stored value has expired or is being removed.
+    @inline(never)
+    mutating func record(
+        _ kind: KeyChange.Kind, of stored: RecordView, _ hash: KeyHash, isCopy: Bool = false
+    ) {
+        guard !stored.isTombstone, !stored.contentType.isHidden else { return }
+        append(kind, stored.key, hash, stored.version, isCopy: isCopy)
+    }
+
+    private mutating func append(
+        _ kind: KeyChange.Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: Version,
+        isCopy: Bool
+    ) {
+        let needed: Filter = kind == .deleted || kind == .expired ? .removals : .all
+        guard filter >= needed || watched[hash] != nil, !InternalKey.contains(key) else { return }
+        hasBatch = true
+        guard batch.changes.count < Self.maxChanges, batch.keyBytes < Self.maxKeyBytes else {
+            batch.droppedCount += 1
+            return batch.incomplete.insert(hash.partition)
+        }
+        batch.keyBytes += key.count
+        batch.changes.append(
+            KeyChange(
+                key: Key(Array(key)), partition: hash.partition, version: version, kind: kind,
+                isCopy: isCopy))
+    }
+}

@@ -1,0 +1,220 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+/// A client of the first node that reads with `trackedGet` and always has a poll outstanding.
+private final class PollingClient {
+    let cluster: ThreeNodeCluster
+    private(set) var invalidated: [Key] = []
+    private(set) var dropAllCount = 0
+    /// The time at which the last batch says that the other keys were current.
+    private(set) var currentAt = Instant.start
+    private var (sequence, number) = (UInt64(0), UInt64(0))
+    private var polledAt = Instant.start
+    private var lastRead: Response?
+
+    private var test: TestNode { cluster.nodes[0] }
+    var age: Duration { test.now.instant - currentAt }
+    var metrics: TrackingMetrics { test.metrics.tracking }
+
+    init(owners: Int = 3, _ configure: (inout NodeConfiguration) -> Void = { _ in }) {
+        cluster = ThreeNodeCluster(owners: owners, configure)
+        poll(after: 0)
+    }
+
+    /// Reads a key, and returns whether the connection holds it now.
+    @discardableResult
+    func read(_ key: Key) -> Bool {
+        lastRead = nil
+        submit(.trackedGet(key))
+        receive()
+        if case .tracked? = lastRead { return true }
+        return false
+    }
+
+    func write(_ line: String) {
+        #expect(!cluster.runElsewhere(line).hasPrefix("-"), "\(line)")
+        receive()
+    }
+
+    func wait(_ time: Duration) { cluster.run(for: time) { receive() } }
+
+    func poll(after sequence: UInt64) {
+        polledAt = test.now.instant
+        submit(.invalidations(after: sequence))
+    }
+
+    func receive() {
+        _ = cluster.exchange()
+        while !test.effects.isEmpty {
+            guard case .reply(let response, _) = test.node.effects.removeFirst() else { continue }
+            guard case .invalidations(let batch) = response else {
+                lastRead = response
+                continue
+            }
+            #expect(batch.sequence == sequence + 1)
+            (sequence, currentAt) = (batch.sequence, polledAt + batch.currentAt)
+            invalidated += batch.keys
+            dropAllCount += batch.dropsAll ? 1 : 0
+            poll(after: sequence)
+        }
+    }
+
+    private func submit(_ request: Request) {
+        number += 1
+        let id = RequestID(session: 5, number: number)
+        test.node.handle(.request(request, id, deadline: nil), at: test.now)
+    }
+}
+
+@Suite("Tracking of cached keys")
+struct KeyTrackingTests {
+    @Test(
+        "a change invalidates its key once, without a timer, and no other key (I2)",
+        arguments: [
+            "SET k 2", "DEL k", "INCR k", "EXPIRE k 100", "MSET k 2 other 2", "RENAME k j",
+        ],
+        [2, 3])
+    func change(_ command: String, owners: Int) {
+        let client = PollingClient(owners: owners)
+        client.write("MSET k 1 same 1")
+        #expect(client.read("k") && client.read("same") && client.read("absent"))
+        client.write(command)
+        #expect(client.invalidated == ["k"])
+        client.write("SET k 3")
+        client.write("SET absent 1")
+        #expect(client.invalidated == ["k", "absent"] && client.dropAllCount == 0)
+    }
+
+    @Test("unchanged keys stay cached and confirmed while one owner is cut off (I3)")
+    func minority() {
+        let client = PollingClient()
+        client.write("SET k 1")
+        client.read("k")
+        client.cluster.isolated = [2]
+        client.wait(.seconds(2))
+        #expect(client.invalidated == [] && client.age <= .milliseconds(350))
+        client.cluster.isolated = []
+        client.wait(.milliseconds(400))
+        client.cluster.isolated = [1]
+        client.wait(.milliseconds(1500))
+        #expect(client.invalidated == [] && client.age <= .milliseconds(350))
+        #expect(client.metrics.brokenStreams == 1)
+    }
+
+    @Test("a tracker that is cut off confirms nothing, and then invalidates its keys (I3, I4)")
+    func majority() {
+        let client = PollingClient()
+        client.read("k")
+        client.wait(.milliseconds(200))
+        client.cluster.isolated = [0]
+        let cut = client.cluster.nodes[0].now.instant
+        client.wait(.milliseconds(800))
+        #expect(client.invalidated == [] && client.currentAt <= cut)
+        client.wait(.milliseconds(400))
+        #expect(client.invalidated == ["k"] && client.metrics.unconfirmedKeys == 1)
+    }
+
+    @Test("an invalidation that was lost is repeated before its key is confirmed (I3)")
+    func lostInvalidation() {
+        let client = PollingClient(owners: 2)
+        client.read("k")
+        client.read("same")
+        client.wait(.milliseconds(200))
+        client.cluster.isolated = [0]
+        client.write("SET k 1")
+        let written = client.cluster.nodes[0].now.instant
+        client.cluster.isolated = []
+        client.cluster.run(for: .milliseconds(1500)) {
+            client.receive()
+            #expect(client.invalidated == ["k"] || client.currentAt <= written)
+        }
+        #expect(client.invalidated == ["k"] && client.age <= .milliseconds(350))
+    }
+
+    @Test("an owner that is behind keeps the registration, and one that is ahead ends it (I2)")
+    func laggingOwner() {
+        let client = PollingClient()
+        client.write("SET k 1")
+        client.cluster.isolated = [2]
+        client.write("SET k 2")
+        client.cluster.isolated = []
+        client.read("k")
+        #expect(client.invalidated == [] && client.cluster.value(of: "k", at: 2) == "1")
+        client.cluster.store("partial", on: [2])
+        client.read("partial")
+        #expect(client.invalidated == ["partial"])
+    }
+
+    @Test("a key is invalidated when it expires, and FLUSHALL invalidates all keys")
+    func expiryAndFlush() {
+        let client = PollingClient(owners: 2)
+        client.write("SET k 1 PX 300")
+        client.read("k")
+        client.wait(.milliseconds(250))
+        #expect(client.invalidated == [])
+        client.wait(.milliseconds(200))
+        #expect(client.invalidated == ["k"])
+        client.write("FLUSHALL")
+        #expect(client.dropAllCount == 1)
+    }
+
+    @Test("a full table invalidates its oldest keys (I4)")
+    func fullTable() {
+        let client = PollingClient { $0.limits.maxTrackingMemory = 1000 }
+        for key: Key in ["a", "b", "c", "d", "e"] { client.read(key) }
+        let count = client.cluster.nodes[0].node.trackedKeyCount
+        #expect(client.invalidated == ["a", "b"] && count == 3)
+    }
+
+    @Test("a poll with another sequence number than the latest drops all keys")
+    func lostBatch() {
+        let client = PollingClient()
+        client.read("k")
+        client.poll(after: 7)
+        client.receive()
+        let count = client.cluster.nodes[0].node.trackedKeyCount
+        #expect(client.dropAllCount == 1 && count == 0)
+    }
+
+    @Test("a key is not tracked unless a quorum of its owners speaks protocol version 8")
+    func oldMembers() {
+        let client = PollingClient()
+        client.cluster.nodes[0].node.context.peers.all[0].protocolVersion = 7
+        #expect(client.read("a"))
+        client.cluster.nodes[0].node.context.peers.all[1].protocolVersion = 7
+        #expect(!client.read("b"))
+    }
+
+    @Test("the owners stop recording changes after the last client has gone (I1)")
+    func cleanUp() {
+        let client = PollingClient()
+        client.read("k")
+        let nodes = client.cluster.nodes
+        #expect(nodes.map { $0.node.holders.count } == [1, 1, 1])
+        nodes[0].node.handle(.sessionClosed(5), at: nodes[0].now)
+        client.cluster.run(for: .milliseconds(5200))
+        #expect(nodes.map { $0.node.holders.bytes + $0.node.tracker.bytes } == [0, 0, 0])
+    }
+
+    @Test("the messages of a stream are decoded as they were encoded, and rejected if cut short")
+    func messages() {
+        let version = Version(clock: HybridTimestamp(rawValue: 9), origin: 8)
+        let key = VersionedKey(key: "k", state: KeyState(version: version, exists: true))
+        var track = TrackMessage(stream: 1)
+        (track.sequence, track.heartbeat, track.prefixes, track.keys) = (2, 3, [[], [7]], [key])
+        #expect(track.encoded().withUnsafeBytes { TrackMessage(decoding: $0) } == track)
+        #expect(track.encoded().dropLast().withUnsafeBytes { TrackMessage(decoding: $0) } == nil)
+        var reply = InvalidateMessage(stream: 1)
+        (reply.heartbeat, reply.confirmed) = (3, PartitionSet([Partition(of: "k")]))
+        reply.items = [
+            .written("a", version), .removed("b", version), .invalidated(key, cause: version),
+        ]
+        let bytes = reply.encoded()
+        #expect(bytes.withUnsafeBytes { InvalidateMessage(decoding: $0) } == reply)
+        #expect(bytes.dropLast().withUnsafeBytes { InvalidateMessage(decoding: $0) } == nil)
+    }
+}
