@@ -34,7 +34,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
-	upgrade-test bench bench-client bench-memory corpus \
+	upgrade-test bench bench-client bench-library bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	jobs-test tracking-test portable-test bench-documents bench-commands clean
@@ -128,14 +128,20 @@ demo: deps ## start three nodes, load and search documents, kill one node and ad
 	GREPVINE_BINARY="$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)/grepvine" \
 		Scripts/demo.sh
 
-bench: bench-deps release ## benchmark one node against redis-server, then run bench-client
+bench: bench-deps release ## benchmark one node against redis-server, then the Swift library
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		Scripts/bench.sh $(BENCH_FLAGS)
+	@$(MAKE) --no-print-directory bench-library BENCH_FLAGS=
 	@$(MAKE) --no-print-directory bench-client BENCH_FLAGS=
 
 bench-client: deps release ## compare the Swift client's direct and proxied calls (3 min); OLD=path
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/client.py $(if $(OLD),--old "$(OLD)") $(BENCH_FLAGS)
+
+bench-library: deps release ## measure near cache, embedded node and client CPU (2 min); OLD=path
+	$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-bench-library
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		bench/library.py $(if $(OLD),--old "$(OLD)") $(BENCH_FLAGS)
 
 corpus: ## download a 450 MB grep corpus into CORPUS
 	bench/corpus.sh "$(CORPUS)"

@@ -116,6 +116,9 @@ let package = Package(
         .executableTarget(
             name: "grepvine-sim", dependencies: ["GrepvineSimulation", "GrepvineEngine"],
             path: "Sources/grepvine-sim", swiftSettings: common),
+        .executableTarget(
+            name: "grepvine-bench-library", dependencies: ["GrepvineClient", "GrepvineTesting"],
+            path: "bench/library", swiftSettings: common),
         // C.
         .target(name: "CPOSIX", path: "Sources/CPOSIX"),
         .target(name: "CLinux", dependencies: ["CPOSIX"], path: "Sources/CLinux"),

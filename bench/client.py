@@ -38,7 +38,9 @@ class Cluster:
     def __init__(self, stack, binary, size, host):
         ports = harness.free_ports(3 * size)
         self.binary, self.seeds = binary, ",".join(f"{host}:{port}" for port in ports[::3])
-        flags = ["--listen", "0.0.0.0", "--advertise", host, "--insecure", "--max-memory", "1g"]
+        flags = ["--max-memory", "1g"]
+        if host != "127.0.0.1":
+            flags += ["--listen", "0.0.0.0", "--advertise", host, "--insecure"]
         flags += ["--seeds", self.seeds, "--expect", str(size)] if size > 1 else ["--replicas", "1"]
         nodes = [harness.Node(f"n{ports[3 * i]}", ports[3 * i:3 * i + 3], flags)
                  for i in range(size)]
@@ -51,12 +53,12 @@ class Cluster:
         harness.wait_until("the cluster is healthy", lambda: nodes[0].tool("status")[0] == 0)
         self.bench("get", "direct", 16)
 
-    def bench(self, test, mode, calls, *flags):
+    def bench(self, test, mode, calls, *flags, seconds=1, binary=None):
         """Returns the result of one round, which loads the keys first unless `flags` forbid it."""
         code, output = harness.run(
-            self.binary, "bench", "--server", self.seeds, "--consistency", "quorum", "--keys", KEYS,
-            "--keep-keys", "--test", test, "--mode", mode, "--clients", calls, "--rounds", 1,
-            "--seconds", 1, "--json", *flags, timeout=120)
+            binary or self.binary, "bench", "--server", self.seeds, "--consistency", "quorum",
+            "--keys", KEYS, "--keep-keys", "--test", test, "--mode", mode, "--clients", calls,
+            "--rounds", 1, "--seconds", seconds, "--json", *flags, timeout=120)
         if code:
             raise SystemExit(f"{mode} {test} with {calls} concurrent calls failed:\n{output}")
         return json.loads(output)[0]

@@ -215,21 +215,21 @@ extension Client {
             .receipt(for: request), of: .owner(Partition(of: key)), timeout: timeout)
     }
 
-    @discardableResult
+    @discardableResult @inline(__always)
     func validate(_ key: some GrepvineKeyConvertible) throws(Failure) -> Key {
         let key = key.grepvineKey
-        if key.bytes.isEmpty { throw Failure(.badRequest, "the key is empty; nothing was sent") }
-        if key.bytes.count > Key.maxLength {
-            throw Failure(
-                .tooLarge,
-                "the key is \(key.bytes.count) bytes, the limit is \(Key.maxLength); nothing"
-                    + " was sent"
-            )
-        }
-        if let text = Key.validationError(key.bytes) {
-            throw Failure(.badRequest, "\(text); nothing was sent")
-        }
+        if let text = Key.validationError(key.bytes) { throw Self.failure(for: key, text) }
         return key
+    }
+
+    private static func failure(for key: Key, _ validationError: String) -> Failure {
+        if key.bytes.isEmpty { return Failure(.badRequest, "the key is empty; nothing was sent") }
+        guard key.bytes.count > Key.maxLength else {
+            return Failure(.badRequest, "\(validationError); nothing was sent")
+        }
+        return Failure(
+            .tooLarge,
+            "the key is \(key.bytes.count) bytes, the limit is \(Key.maxLength); nothing was sent")
     }
 }
 

@@ -17,6 +17,7 @@ extension Client {
     }
 
     /// Returns the request for a read that `cachedEntry` has not answered.
+    @inline(__always)
     func readRequest(
         for key: Key, _ consistency: Consistency?, atLeast: Version? = nil
     ) -> TypedRequest<Entry?> {

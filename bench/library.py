@@ -1,0 +1,126 @@
+#!/usr/bin/env python3
+"""Measures the Swift library's near cache, embedded node and calls per second of CPU time.
+
+Three nodes share one core and the client runs on another. The embedded nodes and their clients use
+all cores. With --old, a previous binary's client calls the same nodes in alternating rounds. The
+exit code is 1 if a call fails.
+"""
+
+import argparse
+import contextlib
+import os
+import resource
+import statistics
+import sys
+import tempfile
+
+sys.dont_write_bytecode = True
+from client import CORES, Cluster, harness  # noqa: E402
+
+PROGRAM = os.path.join(os.path.dirname(harness.BINARY), "grepvine-bench-library")
+CALLS = 200
+SECONDS = 2
+# The factors by which the first figure of a row must be better than the second.
+HIT_GOAL, EMBEDDED_GOAL, RATE_GOAL = 300, 10, 2
+INVALIDATION_GOAL_MILLISECONDS = 10
+
+
+def measure(*arguments):
+    """Runs the Swift program, and returns its figures in nanoseconds by name."""
+    code, output = harness.run(PROGRAM, *arguments, timeout=120)
+    if code:
+        raise SystemExit(f"the measurement {arguments[0]} failed:\n{output}")
+    return {name: float(time) for name, time in map(str.split, output.splitlines())}
+
+
+def calls_per_cpu_second(cluster, binary, test, seed):
+    """Runs `grepvine bench` once. The CPU time is that of its whole process."""
+    def cpu_time():
+        usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+        return usage.ru_utime + usage.ru_stime
+
+    before = cpu_time()
+    result = cluster.bench(
+        test, "direct", CALLS, "--skip-load", "--seed", seed, seconds=SECONDS, binary=binary)
+    return result["operations"] / (cpu_time() - before)
+
+
+class Table:
+    """Prints the rows, and counts the goals that are met."""
+
+    def __init__(self):
+        self.verdicts = []
+        self.row("", "result", "baseline", "factor", "goal")
+
+    def row(self, name, result, baseline="-", factor="-", goal="-", is_met=None):
+        verdict = ""
+        if is_met is not None:
+            self.verdicts.append(is_met)
+            verdict = " met" if is_met else " MISSED"
+        print(f"{name:<47}{result:>11}{baseline:>11}{factor:>8}{goal:>9}{verdict}", flush=True)
+
+    def comparison(self, name, result, baseline, factor, goal=None):
+        verdict = (f">={goal}", factor >= goal) if goal else ()
+        self.row(name, result, baseline, f"{factor:,.2f}", *verdict)
+
+    def times(self, name, fast, slow, goal=None):
+        self.comparison(name, f"{fast / 1e3:,.3f} µs", f"{slow / 1e3:,.1f} µs", slow / fast, goal)
+
+
+def near_cache(table, cluster):
+    ports = [seed.split(":")[1] for seed in cluster.seeds.split(",")]
+    times = measure("hit", *ports) | measure("invalidation", *ports)
+    table.times("near-cache hit; direct QUORUM get", times["hit"], times["quorum-get"], HIT_GOAL)
+    p50, p99 = times["invalidation-p50"] / 1e6, times["invalidation-p99"] / 1e6
+    limit = INVALIDATION_GOAL_MILLISECONDS
+    table.row("invalidation delay, p50", f"{p50:.2f} ms")
+    table.row("invalidation delay, p99", f"{p99:.2f} ms", goal=f"<{limit} ms", is_met=p99 < limit)
+
+
+def embedded_node(table):
+    os.sched_setaffinity(0, CORES)
+    times = measure("embedded")
+    for test, goal in ("get", EMBEDDED_GOAL), ("set", None):
+        table.times(f"embedded node's {test} at ONE; over loopback", times[f"embedded-{test}"],
+                    times[f"loopback-{test}"], goal)
+
+
+def rate(table, cluster, binaries, rounds):
+    for test in "get", "set":
+        samples = [[] for _ in binaries]
+        for number in range(rounds):
+            for index, binary in list(enumerate(binaries))[::-1 if number % 2 else 1]:
+                samples[index].append(calls_per_cpu_second(cluster, binary, test, number + 1))
+        new, *old = map(statistics.median, samples)
+        name = f"{CALLS} concurrent QUORUM {test}s per CPU second"
+        if old:
+            table.comparison(
+                f"{name}; OLD", f"{new:,.0f}", f"{old[0]:,.0f}", new / old[0], RATE_GOAL)
+        else:
+            table.row(name, f"{new:,.0f}", "needs OLD")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--old", type=os.path.abspath, help="a previous grepvine binary")
+    parser.add_argument("--rounds", type=int, default=7, help="of the calls per CPU second")
+    parts = ["near-cache", "rate", "embedded"]
+    parser.add_argument("--only", nargs="+", choices=parts, default=parts)
+    options = parser.parse_args()
+    table = Table()
+    with tempfile.TemporaryDirectory(prefix="grepvine-library-") as directory:
+        os.chdir(directory)
+        with contextlib.ExitStack() as stack:
+            cluster = Cluster(stack, harness.BINARY, 3, "127.0.0.1")
+            if "near-cache" in options.only:
+                near_cache(table, cluster)
+            if "rate" in options.only:
+                binaries = [harness.BINARY] + ([options.old] if options.old else [])
+                rate(table, cluster, binaries, options.rounds)
+        if "embedded" in options.only:
+            embedded_node(table)
+    print(f"{sum(table.verdicts)} of {len(table.verdicts)} goals met")
+
+
+if __name__ == "__main__":
+    main()

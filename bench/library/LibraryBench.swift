@@ -1,0 +1,48 @@
+import GrepvineClient
+
+/// The measurements of `bench/library.py` that need a Swift program. It uses only the public API,
+/// and prints one line for each figure: a name and a time in nanoseconds.
+@main
+enum LibraryBench {
+    /// An invalid argument, or a result that would make a measurement meaningless.
+    struct Failure: Error, CustomStringConvertible {
+        let description: String
+
+        init(_ description: String) { self.description = description }
+    }
+
+    static let keys = (0..<1000).map { "library:\($0)" }
+    static let value = [UInt8](repeating: UInt8(ascii: "v"), count: 64)
+
+    static func main() async throws {
+        let arguments = CommandLine.arguments.dropFirst()
+        let seeds = try arguments.dropFirst().map { port in
+            guard let port = UInt16(port) else { throw Failure("\(port) is not a port") }
+            return GrepvineAddress(host: "127.0.0.1", port: port)
+        }
+        switch arguments.first {
+        case "hit": try await NearCacheBench(seeds: seeds).measureHits()
+        case "invalidation": try await NearCacheBench(seeds: seeds).measureInvalidations()
+        case "embedded": try await EmbeddedNodeBench.measure()
+        default: throw Failure("expected `hit PORT…`, `invalidation PORT…` or `embedded`")
+        }
+    }
+
+    /// Writes all keys to all of their owners.
+    static func load(_ client: GrepvineClient) async throws {
+        for key in keys { try await client.set(key, value, consistency: .all) }
+    }
+
+    /// Reads a key that `load` has written.
+    static func read(_ key: String, _ client: GrepvineClient, at level: GrepvineConsistency? = nil)
+        async throws
+    {
+        guard try await client.get(key, consistency: level)?.value.count == value.count else {
+            throw Failure("\(key) has lost its value")
+        }
+    }
+
+    static func report(_ name: String, _ time: Duration) {
+        print(name, time / .nanoseconds(1))
+    }
+}
