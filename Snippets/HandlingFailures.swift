@@ -11,7 +11,7 @@ func store(_ name: String, as key: GrepvineKey, with client: GrepvineClient) asy
         try await client.set(
             key, name, consistency: .quorum, retrying: failure.version, timeout: .seconds(5))
     } catch let failure as GrepvineFailure where failure.isRetryable {
-        // The write was not applied, and the failure may be transient.
+        // The failure may be transient. Without a version, the retry is a new write.
         try await client.set(key, name, consistency: .quorum, timeout: .seconds(5))
     }
 }

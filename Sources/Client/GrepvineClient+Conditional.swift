@@ -11,7 +11,7 @@ public enum GrepvineCondition: Hashable, Sendable {
 }
 
 /// Conditional writes and compare-and-set updates. A majority of the key's owners decides each of
-/// them by Paxos, so no write can come between the check and the change (rule C1).
+/// them by Paxos, so no write can come between the check and the change.
 extension Client {
     /// Atomically writes a value if the key meets a condition.
     ///

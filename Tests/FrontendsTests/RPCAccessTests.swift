@@ -187,6 +187,15 @@ struct RPCAccessTests {
         }
         let update = AtomicCommand(batching: [AtomicCommand("set", "1")], if: .isAbsent)
         #expect(try client.failure(of: .atomic("team/b", update)) == nil)
+        let counting = try node.client(["+incrby", "~team/*"])
+        let counter = AtomicCommand.increment(by: [0x31], creatingWithMilliseconds: [0x39])
+        #expect(try counting.failure(of: .atomic("team/n", counter)) == nil)
+        #expect(try counting.failure(of: .atomic("other/n", counter)) == .permissionDenied)
+        var overwrite = counter.arguments
+        overwrite[5] = Array("XX".utf8)
+        #expect(
+            try counting.failure(of: .atomic("team/n", AtomicCommand(overwrite)))
+                == .permissionDenied)
         let blind = try node.client(["+@all", "%W~team/*"])
         let peek = AtomicCommand("set", "1", "GET")
         #expect(try blind.failure(of: .atomic("team/a", peek)) == .permissionDenied)

@@ -23,4 +23,35 @@ struct PublicNamesTests {
         let others = names.filter { !$0.hasPrefix("Grep") && !$0.hasPrefix("Node") }
         #expect(others.sorted() == ["withClient", "withServer", "withTestCluster"])
     }
+
+    /// The public top-level names of the client's modules. Add one only if applications need it.
+    private static let clientNames = """
+        GrepEvent GrepFilter GrepHit GrepQuery GrepStream GrepSummary
+        GrepvineAddress GrepvineClient GrepvineClientConfiguration GrepvineCredentials
+        GrepvineFailure GrepvineMember GrepvineSecretKey GrepvineTLSConfiguration withClient
+        GrepvineBatchResult GrepvineCondition GrepvineConsistency GrepvineContentType
+        GrepvineDecodedEntry GrepvineEntry GrepvineExpiration GrepvineKey GrepvineKeyConvertible
+        GrepvineLease GrepvineNamespace GrepvineSession GrepvineTime GrepvineTimeToLive
+        GrepvineValueConvertible GrepvineVersion GrepvineWriteReceipt
+        GrepvineNearCacheConfiguration GrepvineNearCacheStatistics
+        GrepvineClosureLogger GrepvineHooks GrepvineLogEvent GrepvineLogger GrepvineMetricsRecorder
+        GrepvineSpan GrepvineSpanAttribute GrepvineTracer
+        """.split(whereSeparator: \.isWhitespace).map(String.init)
+
+    @Test("the client and the modules below it export only the listed names")
+    func clientNamesAreListed() {
+        let folders = ["Sources/Client/", "Sources/DistCore/", "Sources/Transport/"]
+        let files = Repository.swiftFiles.filter { folders.contains(where: $0.path.hasPrefix) }
+        let names = files.flatMap { $0.file.lines.compactMap { Self.name(declaredBy: String($0)) } }
+        #expect(Set(names).symmetricDifference(Self.clientNames).sorted() == [])
+    }
+
+    @Test("no public asynchronous call of the client has typed throws, which exclude cancellation")
+    func plainThrows() {
+        let typed = Repository.swiftFiles.filter {
+            $0.path.hasPrefix("Sources/Client/")
+                && $0.file.contains("async throws(GrepvineFailure)")
+        }
+        #expect(typed.map(\.path) == [])
+    }
 }

@@ -1,0 +1,92 @@
+import GrepvineClient
+import Testing
+
+@Suite("Batches", .timeLimit(.minutes(2)))
+struct BatchTests {
+    @Test("a batch larger than maxInFlight has a result for each key")
+    func resultPerKey() async throws {
+        try await withSingleNode(maxValueSize: 1024, maxInFlight: 8) { client in
+            var values = Dictionary(uniqueKeysWithValues: (0..<100).map { ("k\($0)", "v\($0)") })
+            values[""] = "no key"
+            values["large"] = String(repeating: "x", count: 2000)
+            let written = try await client.set(values, expiration: .after(.seconds(100)))
+            #expect(written.failures.mapValues(\.code) == ["": .badRequest, "large": .tooLarge])
+            #expect(written.receipts.count == 100 && written["other"] == nil)
+            let failure = await thrown { try written.throwIfFailed() }
+            #expect(failure?.code == .badRequest && failure?.isDefinite == false)
+
+            let entries = try await client.get((0..<100).map { "k\($0)" })
+            #expect(entries.mapValues(\.version) == written.receipts.mapValues(\.version))
+            #expect(entries["k7"]?.text == "v7" && entries["k7"]?.contentType == .text)
+            #expect(entries["k7"]?.expiry != nil)
+
+            let deleted = try await client.delete(["k1", "k1", "none"])
+            try deleted.throwIfFailed()
+            #expect(deleted.receipts.mapValues(\.existed) == ["k1": true, "none": false])
+        }
+    }
+
+    @Test("an overloaded write is sent again only if it was not applied", arguments: [true, false])
+    func overloaded(isDefinite: Bool) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        let attempts = Journal<Void>()
+        cluster.onData { _ in
+            attempts.add(())
+            guard attempts.all.count == 1 else { return .reply(.written(FakeCluster.receipt)) }
+            return .reply(.failure(Failure(.overloaded, "busy", isDefinite: isDefinite)))
+        }
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            let result = try await client.set(["k": "v"])
+            #expect(result.failures.isEmpty == isDefinite)
+        }
+        #expect(attempts.all.count == (isDefinite ? 2 : 1))
+    }
+
+    @Test("an owner that does not reply does not delay the keys of other owners")
+    func unresponsiveOwner() async throws {
+        let cluster = try FakeCluster(2)
+        defer { cluster.stop() }
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        (configuration.maxInFlight, configuration.timeout) = (16, .seconds(100))
+        let keys = (0..<20).flatMap { [cluster.key(ownedBy: 0, $0), cluster.key(ownedBy: 1, $0)] }
+        try await withClient(configuration) { client in
+            _ = try await client.get("topology")
+            let earlier = cluster.nodes.map(\.data.count)
+            cluster.nodes[0].onRequest { _ in .hold }
+            let batch = Task { await throwsCancellation { try await client.delete(keys) } }
+            await cluster.nodes[1].data(earlier[1] + 20)
+            await cluster.nodes[0].data(earlier[0] + 2)
+            batch.cancel()
+            #expect(await batch.value)
+            #expect(cluster.nodes[0].data.count == earlier[0] + 2)
+        }
+    }
+
+    @Test("at the timeout, the writes that were sent are indefinite and the others definite")
+    func timeout() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.holdData()
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        configuration.maxInFlight = 8
+        let keys = (0..<10).map { Key("k\($0)") }
+        try await withClient(configuration) { client in
+            let result = try await client.delete(keys, timeout: .milliseconds(300))
+            #expect(result.failures.values.map(\.code) == Array(repeating: .timedOut, count: 10))
+            let indefinite = result.failures.filter { !$0.value.isDefinite }.keys
+            let sent = await cluster.nodes[0].data(indefinite.count).map(\.request)
+            #expect(indefinite.count <= 2 && Set(sent) == Set(indefinite.map { .delete($0, nil) }))
+        }
+    }
+
+    @Test("a batch with a value that cannot be encoded writes nothing")
+    func unencodable() async throws {
+        try await withSingleNode { client in
+            let failure = await thrown { try await client.set(json: ["a": 1, "b": Double.nan]) }
+            #expect(failure?.code == .badValue)
+            let values = try await client.get(["a", "b"], as: Double.self)
+            #expect(values.isEmpty)
+        }
+    }
+}

@@ -1,0 +1,60 @@
+import Foundation
+import GrepvineClient
+import GrepvineTransport
+import Testing
+
+@Suite("Descriptions")
+struct DescriptionTests {
+    @Test("public values print without type names or raw numbers")
+    func values() {
+        let version = FakeCluster.version
+        var entry = FakeCluster.entry("secret")
+        entry.expiry = WallTime(milliseconds: 1500)
+        let lines = [
+            GrepHit.Line(number: 1, offset: 0, text: [0x61], isMatch: false),
+            GrepHit.Line(number: 2, offset: 2, text: [0x62, 0xff], isMatch: true),
+        ]
+        var summary = GrepSummary()
+        (summary.missing, summary.reasons) = ([Partition(of: "k")], [.deadline])
+        let cases: [(Any, String)] = [
+            ([ContentType.json, .chunkedHash], "[json, hash]"),
+            (Failure.Code.timedOut, "timed-out"),
+            (Expiration.at(WallTime(milliseconds: .max)), "at 9223372036854775807 ms"),
+            (entry, "text, 6 bytes, version \(version), expires 1970-01-01T00:00:01.500Z"),
+            (FakeCluster.receipt, "version \(version), acknowledged by 1 of 1 owner"),
+            (GrepQuery("a|b", keyPrefix: "logs/"), #"grep "a|b" in "logs/""#),
+            (
+                GrepHit(key: "k", version: version, matchingLines: 1, lines: lines),
+                "k-1-a\nk:2:b\u{fffd}"
+            ),
+            (summary, "incomplete: 1 of 1024 partitions were not searched completely (deadline)"),
+        ]
+        for (value, text) in cases { #expect("\(value)" == text) }
+    }
+
+    @Test("a failure has the same text in every form")
+    func failure() {
+        let error: any Error = Failure(.unavailable, "1 of 3 owners is up")
+        let texts = ["\(error)", String(reflecting: error), error.localizedDescription]
+        #expect(Set(texts) == ["unavailable: 1 of 3 owners is up"])
+    }
+
+    @Test("no description or dump contains a secret")
+    func secrets() throws {
+        var configuration = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
+        configuration.credentials = .password(user: "ann", password: "{{{{")
+        let client = Client(configuration)
+        let key = try #require(SecretKey(text: String(repeating: "7b", count: 32)))
+        let values: [Any] = [
+            configuration, client, client.session(), client.namespace("n", of: Int.self),
+            client.grep(GrepQuery("x")), client.keys(), key,
+        ]
+        for value in values {
+            var text = "\(value) \(String(reflecting: value))"
+            dump(value, to: &text)
+            // A dump shows each byte of a secret, here 123, on a line of its own.
+            #expect(!text.contains("{{{{") && !text.contains("- 123\n"), "\(type(of: value))")
+        }
+        #expect("\(client)".hasSuffix("password of ann"))
+    }
+}

@@ -1,0 +1,123 @@
+import GrepvineClient
+import Testing
+
+@Suite("Namespaces and key listings", .timeLimit(.minutes(2)))
+struct NamespaceTests {
+    private struct User: Codable, Equatable {
+        var name: String
+    }
+
+    private let ada = User(name: "Ada")
+    private let bob = User(name: "Bob")
+
+    @Test("a namespace reads and writes JSON under its prefix")
+    func values() async throws {
+        try await withSingleNode { client in
+            let users = client.namespace("users", of: User.self)
+            let receipt = try await users.set("1", ada, expiration: .after(.seconds(100)))
+            #expect(try await client.get("users:1")?.text == #"{"name":"Ada"}"#)
+            let entry = try #require(try await users.entry("1"))
+            #expect(entry.value == ada && entry.version == receipt.version && entry.expiry != nil)
+            #expect(try await users.set("1", bob, if: .absent) == nil)
+            let version = try await users.update("1") { $0.map { User(name: $0.name + "!") } }
+            #expect(try await users.get("1")?.name == "Ada!")
+            #expect(try await users.entry("1")?.expiry == entry.expiry)
+            #expect(try await users.delete("1", if: .version(version)) != nil)
+
+            #expect(
+                try await users.set(["2": ada, "3": bob]).receipts.keys.sorted() == ["2", "3"])
+            #expect(try await users.get(["1", "2", "3"]) == ["2": ada, "3": bob])
+            #expect(try await users.delete(["2"]).receipts["2"]?.existed == true)
+            #expect(try await users.delete("3").existed)
+        }
+    }
+
+    @Test("listings and greps of a namespace see only its keys")
+    func scope() async throws {
+        try await withSingleNode { client in
+            let users = client.namespace("users", of: User.self, separator: "/")
+            try await users.set(["b1": bob, "a2": ada, "a1": ada]).throwIfFailed()
+            try await client.set(["users2/a": "Ada", "user": ""]).throwIfFailed()
+            #expect(try await users.keys().collected() == ["a1", "a2", "b1"])
+            #expect(try await users.keys(withPrefix: "b").collected() == ["b1"])
+            #expect(try await client.keys().collected().count == 5)
+            #expect(try await client.keys(withPrefix: "users2").collected() == ["users2/a"])
+
+            let hits = try await users.grep(GrepQuery("A.a")).hits.collected()
+            #expect(hits.map { users.id(of: $0.key) } == ["a1", "a2"])
+            #expect(hits.first?.lines.map(\.text) == [#"{"name":"Ada"}"#])
+            #expect(hits.first?.lines.first?.matchedTexts == ["Ada"])
+            let narrow = try await users.grep(GrepQuery("name", keyPrefix: "b")).hits.collected()
+            #expect(narrow.map(\.key.text) == ["users/b1"] && users.id(of: "user") == nil)
+
+            try await client.set(Key("users/".utf8 + [0xfe]), "binary")
+            let error = await thrown { try await users.keys().collected() }
+            #expect(error?.code == .badValue)
+        }
+    }
+
+    @Test("a session reads and writes JSON, and requires a recorded version")
+    func session() async throws {
+        try await withSingleNode { client in
+            let session = client.session()
+            let receipt = try await session.set("k", json: ada)
+            #expect(try await session.get("k", as: User.self) == ada)
+            let clock = HybridTimestamp(rawValue: receipt.version.clock.rawValue + 1)
+            session.record(Version(clock: clock, origin: 1), of: "k")
+            let error = await thrown { try await session.get("k", as: User.self) }
+            #expect(error?.code == .stale)
+        }
+    }
+
+    /// Serves the pages `a b` and `c`. The second one is incomplete if there is a reason.
+    private func servePages(_ cluster: FakeCluster, reason: GrepSummary.IncompleteReason?) {
+        cluster.onData {
+            guard case .grep(let query) = $0.request else { return .hold }
+            var summary = GrepSummary()
+            if query.cursor == nil {
+                (summary.limitReached, summary.cursor) = (true, "next")
+            } else if let reason {
+                (summary.missing, summary.reasons) = ([Partition(of: "d")], [reason])
+            }
+            let keys: [Key] = query.cursor == nil ? ["a", "b"] : ["c"]
+            let hits = keys.map { GrepHit(key: $0, version: FakeCluster.version, matchingLines: 0) }
+            return .reply(.hits(GrepBatch(stream: 1, hits: HitList(hits), summary: summary)))
+        }
+    }
+
+    @Test("a listing fetches each page when it is needed")
+    func pages() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        servePages(cluster, reason: nil)
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            for try await key in client.keys() where key == "b" { break }
+            #expect(cluster.nodes[0].data.count == 1)
+            #expect(try await client.keys().collected() == ["a", "b", "c"])
+        }
+    }
+
+    @Test(
+        "an incomplete listing or sequence of hits throws",
+        arguments: [
+            (GrepSummary.IncompleteReason.unreachable, Failure.Code.unavailable),
+            (.deadline, .timedOut),
+        ])
+    func incomplete(reason: GrepSummary.IncompleteReason, code: Failure.Code) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        servePages(cluster, reason: reason)
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            var keys: [Key] = []
+            let failure = await thrown { for try await key in client.keys() { keys.append(key) } }
+            #expect(keys == ["a", "b"] && failure?.code == code)
+            #expect(failure?.message.contains("1 of 1024 partitions") == true)
+            let query = GrepQuery("x")
+            let first = try await client.grep(query).hits.collected()
+            #expect(first.count == 2)
+            let second = client.grep(query, after: "next").hits
+            let error = await thrown { try await second.collected() }
+            #expect(error?.code == code)
+        }
+    }
+}

@@ -1,0 +1,29 @@
+import GrepvineClient
+import GrepvineServer
+
+/// Runs `body` with a client of a new single-node cluster in this process.
+func withSingleNode(
+    maxValueSize: Int = 1 << 20, maxInFlight: Int = 1024,
+    _ body: (Client) async throws -> Void
+) async throws {
+    var node = ServerConfiguration()
+    (node.listenHost, node.port, node.respPort, node.httpPort) = (
+        FakeNode.unusedHost(), 0, nil, nil
+    )
+    node.node.limits.maxValueSize = maxValueSize
+    try await withServer(node) { server in
+        var configuration = ClientConfiguration(seeds: [server.address])
+        configuration.timeout = .seconds(60)
+        configuration.maxInFlight = maxInFlight
+        try await withClient(configuration, body)
+    }
+}
+
+extension AsyncSequence {
+    /// Returns all elements.
+    func collected() async throws -> [Element] {
+        var elements: [Element] = []
+        for try await element in self { elements.append(element) }
+        return elements
+    }
+}
