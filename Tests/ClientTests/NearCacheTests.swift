@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineServer
+import GrepvineTesting
 import GrepvineTransport
 import Testing
 
@@ -136,6 +137,37 @@ struct NearCacheTests {
                 let after = try #require(client.nearCacheStatistics)
                 #expect(after.hits - before.hits == 6 && after.misses == before.misses)
                 #expect(after.entries == 2)
+            }
+        }
+    }
+
+    @Test("an embedded node's client never hits a version older than one it has read in process")
+    func embedded() async throws {
+        try await withTestCluster(nodes: 1) { cluster in
+            let client = try cluster.servers[0].makeClient { $0.nearCache = .init() }
+            for number in 0..<20 {
+                try await client.hit("k")
+                try await cluster.client.set("k", "\(number)")
+                let texts = [
+                    try await client.get("k", consistency: .quorum)?.text,
+                    try await client.get("k")?.text,
+                ]
+                #expect(texts == ["\(number)", "\(number)"])
+            }
+        }
+    }
+
+    @Test("keys are cached and invalidated again after one of three nodes is killed")
+    func killedNode() async throws {
+        try await withTestCluster { cluster in
+            let reader = try cluster.makeClient { $0.nearCache = .init() }
+            let keys = (0..<12).map { "key-\($0)" }
+            for key in keys { try await reader.hit(key) }
+            try await cluster.kill(1)
+            for key in keys {
+                try await reader.hit(key)
+                try await cluster.client.set(key, "new", consistency: .quorum)
+                try await eventually { try await reader.hit(key) == "new" }
             }
         }
     }

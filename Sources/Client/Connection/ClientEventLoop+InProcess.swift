@@ -42,6 +42,7 @@ extension ClientEventLoop {
             let (entry, time) = node.read(
                 key, level, atLeast: atLeast, on: inProcessConnection.load(ordering: .relaxed))
         else { return false }
+        nearCache?.complete(call.request, response: .entry(entry))
         call.finish(with: PendingCall.Reply(result: .success(.entry(entry)), time: time))
         call.complete()
         return true

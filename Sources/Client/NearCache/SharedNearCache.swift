@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// A client's near cache, divided by key into shards with a lock each. Any thread looks up keys;
-/// only the event loop adds and drops them.
+/// only the event loop adds them.
 final class SharedNearCache: Sendable {
     private final class Shard: @unchecked Sendable {
         // Sendable: `cache` is guarded by the lock, which also makes exclusivity checks redundant.
