@@ -123,7 +123,9 @@ extension Client {
         var start = start
         while true {
             try await Task.sleep(for: max(.zero, start + ttl / 3 - SystemClock.instant()))
-            start = try await renew(name, command, ttl, until: start + Self.usablePart(of: ttl))
+            start = try await observe(.renewLease) {
+                try await renew(name, command, ttl, until: start + Self.usablePart(of: ttl))
+            }
         }
     }
 

@@ -103,8 +103,9 @@ extension Client {
                 if attempt > 0 { try await backOff(attempt) }
                 let entry = try await get(key, consistency: .quorum, timeout: timeout)
                 let type = contentType == entry?.contentType ? nil : contentType
+                let value = try await within(nil) { try transform(entry) }
                 let command =
-                    try transform(entry).map { try AtomicCommand.set($0, type, expiration) }
+                    try value.map { try AtomicCommand.set($0, type, expiration) }
                     ?? AtomicCommand("del")
                 if let version = try await write(command, to: key.grepvineKey, over: entry, timeout)
                 {

@@ -83,6 +83,19 @@ struct ObservedOperationTests {
         #expect(spans == ["acquireLease", "get", "releaseLease"])
     }
 
+    @Test("get-or-compute is one span, apart from its closure's calls, and counts its outcomes")
+    func compute() async throws {
+        try await withNode { client in
+            for _ in 0..<3 {
+                _ = try await client.getOrCompute("k") { try await client.get("db")?.value ?? [1] }
+            }
+            #expect(spans == ["get", "getOrCompute", "getOrCompute", "getOrCompute"])
+            #expect(await count("compute_hits_total", reaching: 2) == 2)
+            #expect(await count("compute_misses_total", reaching: 1) == 1)
+            #expect(await count("computations_total", reaching: 1) == 1)
+        }
+    }
+
     @Test("near-cache hits are counted but have no span")
     func nearCache() async throws {
         try await withNode(nearCache: .init(maxStaleness: .seconds(600))) { client in

@@ -23,8 +23,9 @@ extension Computation {
         client.instruments?.increment(.computations)
         let result = OneShot<Result<[UInt8]?, any Error>>()
         // The task is never awaited, so a closure that ignores cancellation cannot keep the lease.
-        let work = Task { [compute] in
-            do { result.set(.success(try await compute())) } catch { result.set(.failure(error)) }
+        let work = Task { [client, compute] in
+            do { result.set(.success(try await client.within(nil) { try await compute() })) } catch
+            { result.set(.failure(error)) }
         }
         let renewal = Task { [self] in try await keepRenewing(from: leasedAt) }
         defer {

@@ -101,25 +101,45 @@ extension Client {
         of key: Key, _ policy: Computation.Policy, _ timeout: Duration?,
         _ compute: @escaping @Sendable () async throws -> [UInt8]?
     ) async throws -> [UInt8]? {
-        let start = timeout.map { _ in SystemClock.instant() }
-        // The read names no level, so the near cache can answer it.
-        let entry = try await get(key, timeout: timeout.map { min($0, configuration.timeout) })
-        if let entry, !isStale(entry, policy) { return entry.value }
+        let cached = try cachedEntry(of: key, nil)
+        if let entry = cached ?? nil, !isStale(entry, policy) { return hit(entry) }
+        return try await observe(.getOrCompute) {
+            try await value(of: key, cached: cached, policy, timeout, compute)
+        }
+    }
+
+    private func hit(_ entry: Entry) -> [UInt8] {
+        instruments?.increment(.computeHits)
+        return entry.value
+    }
+
+    /// Continues a call for which the near cache has no fresh value. `cached` is its answer.
+    private func value(
+        of key: Key, cached: Entry??, _ policy: Computation.Policy, _ timeout: Duration?,
+        _ compute: @escaping @Sendable () async throws -> [UInt8]?
+    ) async throws -> [UInt8]? {
+        let start = SystemClock.instant()
+        var entry = cached ?? nil
+        if case .none = cached {
+            entry = try await fetch(key, nil, nil, timeout.map { min($0, configuration.timeout) })
+        }
+        if let entry, !isStale(entry, policy) { return hit(entry) }
         let timeout = timeout ?? configuration.computeTimeout
         // A caller with a short timeout must not end a computation that others share.
         let computation = Computation(
             client: self, key: key, policy: policy,
             timeLimit: max(timeout, configuration.computeTimeout), compute: compute)
         if let entry {
-            instruments?.increment(.staleHits)
+            instruments?.increment(.computeStaleHits)
             flights.refresh(key) {
                 var computation = computation
                 await computation.refresh()
             }
             return entry.value
         }
+        instruments?.increment(.computeMisses)
         let id = FlightTable.ID(key: key, acceptsNotFound: policy.notFoundTTL != nil)
-        let remaining = timeout - (start.map { SystemClock.instant() - $0 } ?? .zero)
+        let remaining = timeout - (SystemClock.instant() - start)
         return try await flights.result(of: id, timeout: remaining) { detach in
             var computation = computation
             return await computation.fill(detach: detach)
