@@ -30,14 +30,14 @@ RELEASED = $$($(SWIFT) build $(RELEASE_FLAGS) --show-bin-path)
 # any order, and the Swift compiler uses only its last -sanitize, so the last one names both.
 FUZZ_FLAGS = --scratch-path .build/fuzz --sanitize address --sanitize fuzzer \
 	-Xswiftc -sanitize=address,fuzzer --disable-index-store $(DEBUG_INFO)
-FORMATTED = Package.swift $(wildcard Sources Tests Snippets bench)
+FORMATTED = Package.swift $(wildcard Sources Tests Snippets Examples bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
 	upgrade-test bench bench-client bench-library bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
-	jobs-test tracking-test portable-test bench-documents bench-commands clean
+	library-test jobs-test tracking-test portable-test bench-documents bench-commands clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -117,6 +117,9 @@ http-test: release ## check the HTTP API with real programs; ONLY=NAME selects o
 jobs-test: release ## check deletion by pattern and import under failures; DOCUMENTS=N MEGABYTES=N
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/jobs-test.py --documents $(or $(DOCUMENTS),1000000)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/import-test.py --megabytes $(or $(MEGABYTES),1000)
+
+library-test: deps ## build and run a package that depends on a tagged clone of HEAD (5 min)
+	SWIFT="$(SWIFT)" Scripts/library-test.py
 
 check: lint test portable-test sim ## run the CI checks: lint, test, portable-test and sim
 

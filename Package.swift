@@ -119,6 +119,10 @@ let package = Package(
         .executableTarget(
             name: "grepvine-bench-library", dependencies: ["GrepvineClient", "GrepvineTesting"],
             path: "bench/library", swiftSettings: common),
+        // The example is a package of its own. This target keeps it compiling.
+        .executableTarget(
+            name: "CatalogExample", dependencies: ["GrepvineClient", "GrepvineServer"],
+            path: "Examples/Catalog/Sources/Catalog", swiftSettings: common),
         // C.
         .target(name: "CPOSIX", path: "Sources/CPOSIX"),
         .target(name: "CLinux", dependencies: ["CPOSIX"], path: "Sources/CLinux"),

@@ -24,8 +24,11 @@ extension Computation {
         let result = OneShot<Result<[UInt8]?, any Error>>()
         // The task is never awaited, so a closure that ignores cancellation cannot keep the lease.
         let work = Task { [client, compute] in
-            do { result.set(.success(try await client.within(nil) { try await compute() })) } catch
-            { result.set(.failure(error)) }
+            do {
+                result.set(.success(try await client.within(nil) { try await compute() }))
+            } catch {
+                result.set(.failure(error))
+            }
         }
         let renewal = Task { [self] in try await keepRenewing(from: leasedAt) }
         defer {
