@@ -38,11 +38,18 @@ extension Client {
     func fetch(
         _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?
     ) async throws -> Entry? {
-        try validate(key)
-        let entry = try await send(
-            readRequest(for: key, consistency, atLeast: atLeast),
-            of: .owner(Partition(of: key)), timeout: timeout)
+        let entry = try await perform(try readCall(key, consistency, atLeast, timeout))
         return try await reassembled(entry, of: key, consistency, timeout)
+    }
+
+    @inline(never)
+    private func readCall(
+        _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?
+    ) throws -> TypedCall<Entry?> {
+        try validate(key)
+        return makeCall(
+            readRequest(for: key, consistency, atLeast: atLeast), to: .owner(Partition(of: key)),
+            timeout: timeout)
     }
 
     /// Writes a value and replaces any existing one, like Redis's `SET`.
@@ -200,19 +207,19 @@ extension Client {
 
     @inline(__always)
     private func write(
-        _ request: Request, _ key: Key, _ timeout: Duration?, as name: ObservedOperation.Name
+        _ request: @autoclosure () -> Request, _ key: Key, _ timeout: Duration?,
+        as name: ObservedOperation.Name
     ) async throws -> WriteReceipt {
-        if instruments == nil { return try await write(request, key, timeout) }
-        return try await observe(name) { try await write(request, key, timeout) }
+        if instruments == nil { return try await perform(try writeCall(request, key, timeout)) }
+        return try await observe(name) { try await perform(try writeCall(request, key, timeout)) }
     }
 
-    @inline(__always)
-    private func write(
-        _ request: Request, _ key: Key, _ timeout: Duration?
-    ) async throws -> WriteReceipt {
+    @inline(never)
+    private func writeCall(_ request: () -> Request, _ key: Key, _ timeout: Duration?) throws
+        -> TypedCall<WriteReceipt>
+    {
         try validate(key)
-        return try await send(
-            .receipt(for: request), of: .owner(Partition(of: key)), timeout: timeout)
+        return makeCall(.receipt(for: request()), to: .owner(Partition(of: key)), timeout: timeout)
     }
 
     @discardableResult @inline(__always)

@@ -124,19 +124,36 @@ extension Client {
         }
     }
 
-    // The functions on a call's path are inlined, because each `async` frame costs an allocation
-    // and an executor check, and is out of the CPU cache when its call resumes.
+    // A call has one small `async` frame, because the frame is out of the CPU cache when the call
+    // resumes. The `async` functions are therefore inlined, and the synchronous ones, which handle
+    // the large requests and replies, are not (design decision 0102).
 
     @inline(__always)
     func send<Output>(
         _ typedRequest: TypedRequest<Output>, of target: PendingCall.Target, timeout: Duration?
     ) async throws -> Output {
-        let reply = try await reply(to: typedRequest.request, from: target, timeout: timeout)
-        return try typedRequest.output(in: try reply.response())
+        try await perform(makeCall(typedRequest, to: target, timeout: timeout))
+    }
+
+    /// Creates a call, whose timeout starts now, without submitting it.
+    @inline(never)
+    func makeCall<Output>(
+        _ typedRequest: TypedRequest<Output>, to target: PendingCall.Target, timeout: Duration?
+    ) -> TypedCall<Output> {
+        typedRequest.call(
+            to: target, timeout: timeout ?? configuration.timeout, at: SystemClock.instant())
+    }
+
+    /// Submits a call and returns its result.
+    @inline(__always)
+    func perform<Output>(_ typedCall: TypedCall<Output>) async throws -> Output {
+        try Task.checkCancellation()
+        try await submitOnceStarted(typedCall.call)
+        await waitUntilComplete(typedCall.call)
+        return try typedCall.takeOutput()
     }
 
     /// Sends a request and waits for its reply.
-    @inline(__always)
     func reply(
         to request: Request, from target: PendingCall.Target, timeout: Duration?
     ) async throws -> PendingCall.Reply {
@@ -146,22 +163,26 @@ extension Client {
     }
 
     /// Like `submit`, but waits within the timeout for another task to start the client.
-    @inline(__always)
     func submitOnceStarted(
         _ request: Request, to target: PendingCall.Target, _ timeout: Duration
     ) async throws -> PendingCall {
-        if let call = try? submit(request, to: target, timeout: timeout) { return call }
-        return try await submitAfterStart(request, to: target, timeout)
+        let call = PendingCall(request, to: target, timeout: timeout, at: SystemClock.instant())
+        try await submitOnceStarted(call)
+        return call
+    }
+
+    @inline(__always)
+    private func submitOnceStarted(_ call: PendingCall) async throws {
+        if !trySubmit(call) { try await submitAfterStart(call) }
     }
 
     @inline(never)
-    private func submitAfterStart(
-        _ request: Request, to target: PendingCall.Target, _ timeout: Duration
-    ) async throws -> PendingCall {
-        let deadline = SystemClock.instant() + timeout
-        while !lifecycle.isStarted, SystemClock.instant() < deadline { try await backOff(2) }
-        return try submit(
-            request, to: target, timeout: max(.zero, deadline - SystemClock.instant()))
+    private func trySubmit(_ call: PendingCall) -> Bool { (try? submit(call)) != nil }
+
+    @inline(never)
+    private func submitAfterStart(_ call: PendingCall) async throws {
+        while !lifecycle.isStarted, SystemClock.instant() < call.deadline { try await backOff(2) }
+        try submit(call)
     }
 
     /// Sleeps for a random time of up to 2^`exponent` milliseconds, and at most 512 milliseconds.
@@ -171,17 +192,21 @@ extension Client {
     }
 
     /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.
-    @inline(never)
     func submit(
         _ request: Request, to target: PendingCall.Target, timeout: Duration,
         isInternal: Bool = false
     ) throws(Failure) -> PendingCall {
-        let dispatcher = try lifecycle.dispatcher()
         let call = PendingCall(
             request, to: target, timeout: timeout, at: SystemClock.instant(),
             isInternal: isInternal)
+        try submit(call)
+        return call
+    }
+
+    private func submit(_ call: PendingCall) throws(Failure) {
+        let dispatcher = try lifecycle.dispatcher()
         if instruments != nil { call.operation = ObservedOperation.current }
-        if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return call }
+        if dispatcher.completeInProcess(call) || dispatcher.submissions.post(call) { return }
         if dispatcher.isStopping { throw .clientShutDown }
         throw Failure(
             .overloaded,
@@ -190,14 +215,19 @@ extension Client {
     }
 
     /// Waits for the reply to a call, which can be done once.
-    @inline(__always)
     func awaitReply(to call: PendingCall) async -> PendingCall.Reply {
+        await waitUntilComplete(call)
+        return call.takeReply()
+    }
+
+    @inline(__always)
+    private func waitUntilComplete(_ call: PendingCall) async {
+        guard !call.isComplete else { return }
         await withTaskCancellationHandler {
             await call.waitUntilComplete()
         } onCancel: {
             cancel(call)
         }
-        return call.takeReply()
     }
 
     /// Fails the call with `cancelled` unless it has already completed.

@@ -138,12 +138,10 @@ import Synchronization
     /// Waits until the call is complete. At most one task may wait.
     @inline(__always)
     func waitUntilComplete() async {
-        if !isComplete {
-            unsafe await withUnsafeContinuation { continuation in
-                waiter = unsafe continuation
-                let earlier = handover.bitwiseOr(Handover.awaited, ordering: .acquiringAndReleasing)
-                if earlier.oldValue == Handover.completed { unsafe continuation.resume() }
-            }
+        unsafe await withUnsafeContinuation { continuation in
+            waiter = unsafe continuation
+            let earlier = handover.bitwiseOr(Handover.awaited, ordering: .acquiringAndReleasing)
+            if earlier.oldValue == Handover.completed { unsafe continuation.resume() }
         }
     }
 

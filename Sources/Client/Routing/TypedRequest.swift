@@ -15,16 +15,41 @@ struct TypedRequest<Output: Sendable>: Sendable {
     ///
     /// - Throws: `badResponse` if the response is of another kind. A write may then have been
     ///   applied.
-    @inline(__always)
     func output(in response: Response) throws(Failure) -> Output {
-        guard let value = extract(response) else {
-            throw request.isRead ? .unexpectedResponse : .unexpectedResponse.indefinite
+        guard let value = extract(response) else { throw .unexpectedResponse(to: request) }
+        return value
+    }
+
+    /// Creates a call for this request.
+    @inline(__always)
+    func call(to target: PendingCall.Target, timeout: Duration, at now: Instant)
+        -> TypedCall<Output>
+    {
+        TypedCall(
+            call: PendingCall(request, to: target, timeout: timeout, at: now), extract: extract)
+    }
+}
+
+/// The call for a `TypedRequest`.
+struct TypedCall<Output: Sendable>: Sendable {
+    let call: PendingCall
+    fileprivate let extract: @Sendable (Response) -> Output?
+
+    /// Removes the reply of the complete call and returns its result, or throws its failure.
+    @inline(never)
+    func takeOutput() throws -> Output {
+        guard let value = extract(try call.takeReply().response()) else {
+            throw Failure.unexpectedResponse(to: call.request)
         }
         return value
     }
 }
 
 extension Failure {
+    fileprivate static func unexpectedResponse(to request: Request) -> Failure {
+        request.isRead ? unexpectedResponse : unexpectedResponse.indefinite
+    }
+
     static let unexpectedResponse = Failure(
         .badResponse, "the node's response does not match the request")
 }
