@@ -87,7 +87,7 @@ let package = Package(
             "Transport", ["GrepvineDistCore", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
             with: inlining),
         // Whole.
-        library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"]),
+        library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: inlining),
         library(
             "Scan", ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
         library("Engine", below + ["GrepvineScan"], with: inlining),

@@ -223,18 +223,20 @@ final class ClientEventLoop: @unchecked Sendable {
 
     private func sweepFanOuts() {
         for fanOut in fanOuts.all {
-            if fanOut.isAcknowledged {
+            guard let call = fanOut.call else {
                 if fanOut.ownerDeadline <= now {
                     reportMissedWrite(fanOut)
                 } else {
                     wake(at: fanOut.ownerDeadline)
                 }
-            } else if fanOut.call.deadline <= now {
-                expire(fanOut.call)
+                continue
+            }
+            if call.deadline <= now {
+                expire(call)
             } else if fanOut.ownerDeadline <= now {
                 handleOwnerTimeout(of: fanOut)
             } else {
-                wake(at: min(fanOut.call.deadline, fanOut.ownerDeadline))
+                wake(at: min(call.deadline, fanOut.ownerDeadline))
             }
         }
     }
@@ -247,10 +249,10 @@ final class ClientEventLoop: @unchecked Sendable {
         submissions.drain(into: &posted)
         for call in posted + backlog + topologyWaiters { finish(call, failure) }
         for fanOut in fanOuts.all {
-            if fanOut.isAcknowledged {
-                reportMissedWrite(fanOut)
+            if let call = fanOut.call {
+                finish(call, call.isRead ? failure : failure.indefinite)
             } else {
-                finish(fanOut.call, fanOut.call.isRead ? failure : failure.indefinite)
+                reportMissedWrite(fanOut)
             }
         }
         flushAll()

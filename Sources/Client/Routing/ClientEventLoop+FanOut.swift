@@ -69,7 +69,8 @@ extension ClientEventLoop {
         let fanOut = registerFanOut(call, key, order.links)
         let read = LazyReadCoordinator(
             key, owners: order.ids, level: level, atLeast: atLeast ?? .zero)
-        fanOut.hasMinimumVersion = atLeast ?? .zero != .zero
+        // A batched reply cannot say whether the minimum version was deleted.
+        if let atLeast, atLeast != .zero { fanOut.mayBatch = false }
         for index in 0..<read.initialRequests { sendRead(of: fanOut, wantsValue: index == 0) }
         fanOut.startedAt = now
         if read.canHedge { scheduleHedge(of: fanOut) }
@@ -121,19 +122,16 @@ extension ClientEventLoop {
         unsafe withUnsafeTemporaryAllocation(byteCount: recordSize, alignment: 8) { buffer in
             unsafe record.encode(to: buffer)
             let bytes = unsafe UnsafeRawBufferPointer(rebasing: buffer[..<recordSize])
-            let isBatched = recordSize <= ClientRequestBatcher.maxItemSize && !call.isTraced
-            for _ in owners.links.indices { unsafe sendWrite(bytes, of: fanOut, isBatched) }
+            for _ in owners.links.indices { unsafe sendWrite(bytes, of: fanOut) }
         }
         return true
     }
 
     /// Sends an encoded record to the next owner that has not been contacted.
-    private func sendWrite(
-        _ record: UnsafeRawBufferPointer, of fanOut: FanOutRequest, _ isBatched: Bool
-    ) {
+    private func sendWrite(_ record: UnsafeRawBufferPointer, of fanOut: FanOutRequest) {
         let link = fanOut.beginNextRequest()
         markDirty(link)
-        if link.supportsBatches, isBatched {
+        if link.supportsBatches, fanOut.mayBatch, record.count <= ClientRequestBatcher.maxItemSize {
             useBatches(of: link, for: fanOut.epoch)
             if unsafe link.writes.add(fanOut.id, record) { flushBatches(of: link) }
         } else {
@@ -167,11 +165,7 @@ extension ClientEventLoop {
         let link = fanOut.beginNextRequest(forValue: wantsValue)
         let key = fanOut.key.bytes
         markDirty(link)
-        guard link.supportsBatches, key.count <= ClientRequestBatcher.maxItemSize,
-            !fanOut.call.isTraced,
-            // A read with a minimum version is not batched: a batched reply cannot say whether that
-            // version was deleted.
-            !fanOut.hasMinimumVersion
+        guard link.supportsBatches, fanOut.mayBatch, key.count <= ClientRequestBatcher.maxItemSize
         else {
             link.connection?.output.appendRead(
                 header(.read, of: fanOut), wantsValue: wantsValue, key: key)
@@ -186,8 +180,8 @@ extension ClientEventLoop {
     private func header(_ kind: FrameKind, of fanOut: FanOutRequest) -> FrameHeader {
         FrameHeader(
             kind: kind.rawValue, requestID: fanOut.id, epoch: fanOut.epoch,
-            clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.call.deadline - now),
-            trace: fanOut.call.trace)
+            clock: clock.latest.rawValue, deadline: Self.wireDeadline(fanOut.deadline - now),
+            trace: fanOut.trace)
     }
 
     /// Returns whether `time` is within the clock skew tolerance of the cluster time.

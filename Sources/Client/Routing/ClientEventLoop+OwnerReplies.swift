@@ -85,8 +85,8 @@ extension ClientEventLoop {
         switch step {
         case .written(let acks):
             let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.links.count)
-            fanOut.isAcknowledged = true
-            return finish(fanOut.call, .init(result: .success(.written(receipt))))
+            guard let call = fanOut.call.take() else { return }
+            return finish(call, .init(result: .success(.written(receipt))))
         case .mayUseNewVersion: fanOut.mayUseNewVersion = true
         case .wait: break
         }
@@ -102,7 +102,8 @@ extension ClientEventLoop {
         switch step {
         case .wait: break
         case .send(let requests): sendReads(requests, of: fanOut)
-        case .finish(let entry): finish(fanOut.call, .init(result: .success(.entry(entry))))
+        case .finish(let entry):
+            if let call = fanOut.call { finish(call, .init(result: .success(.entry(entry)))) }
         case .fallBack: fallBack(fanOut)
         }
     }
@@ -126,7 +127,7 @@ extension ClientEventLoop {
         fanOut.startedAt = nil
         guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
         sendReads([hedge], of: fanOut)
-        wake(at: min(fanOut.call.deadline, fanOut.ownerDeadline))
+        wake(at: min(fanOut.deadline, fanOut.ownerDeadline))
     }
 
     /// Retries the call through a coordinating owner. A write that a read may already have seen
@@ -134,7 +135,7 @@ extension ClientEventLoop {
     /// `timestampFloor`, so that the first attempt can never overwrite later writes.
     /// The call does not wait for a newer topology, since any node can coordinate any key.
     private func fallBack(_ fanOut: FanOutRequest) {
-        let call = fanOut.call
+        guard let call = fanOut.call else { return }
         instruments?.retrying(call, reason: "needs-coordinator")
         retire(fanOut)
         if let write = fanOut.write?.coordinator, !write.isCertainlyAbsent {

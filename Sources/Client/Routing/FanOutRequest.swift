@@ -8,7 +8,12 @@ final class FanOutRequest {
     // re-entry.
     /// The request ID used on every link. One ID suffices because no owner is contacted twice.
     let id: UInt64
-    let call: PendingCall
+    /// The call; nil once a write has reached its consistency level, although other owners' replies
+    /// may still be pending. The caller's thread then frees the call, which is cheaper.
+    @safe @exclusivity(unchecked) var call: PendingCall?
+    /// The deadline and the trace context of the call.
+    let deadline: Instant
+    let trace: TraceContext
     let key: Key
     /// The connections to the key's owners, in the order in which they are contacted.
     let links: [NodeLink]
@@ -28,14 +33,11 @@ final class FanOutRequest {
     @safe @exclusivity(unchecked) var hedgeAt = Instant.distantFuture
     /// The time after which owners that have not replied are considered unresponsive.
     @safe @exclusivity(unchecked) var ownerDeadline: Instant
-    /// True once a write has reached its consistency level. Other owners' replies may still be
-    /// pending.
-    @safe @exclusivity(unchecked) var isAcknowledged = false
     /// True if a retry may give the write a new version, because no QUORUM read can ever find the
     /// current one.
     var mayUseNewVersion = false
-    /// True for a read with a minimum version.
-    @safe @exclusivity(unchecked) var hasMinimumVersion = false
+    /// False if the requests need frames of their own.
+    @safe @exclusivity(unchecked) var mayBatch: Bool
     /// The number of owners contacted so far, which form a prefix of `links`.
     @safe @exclusivity(unchecked) private(set) var sentCount = 0
 
@@ -48,10 +50,14 @@ final class FanOutRequest {
         self.epoch = epoch
         self.id = id
         self.call = call
+        (deadline, trace) = (call.deadline, call.trace)
+        mayBatch = !call.isTraced
         self.key = key
         self.links = links
         self.ownerDeadline = ownerDeadline
     }
+
+    var isAcknowledged: Bool { call == nil }
 
     var isWrite: Bool { write?.version != nil }
 
