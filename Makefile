@@ -34,7 +34,7 @@ FORMATTED = Package.swift $(wildcard Sources Tests Snippets Examples bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz check demo \
-	upgrade-test bench bench-client bench-library bench-memory corpus \
+	docs upgrade-test bench bench-client bench-library bench-memory corpus \
 	bench-grep bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	library-test jobs-test tracking-test portable-test bench-documents bench-commands clean
@@ -70,6 +70,10 @@ test: deps ## run all tests against the optimised build
 portable-test: deps ## run the client's tests on poll and a pipe, compiled as strict POSIX
 	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
 	Scripts/portable-test.sh "$(RELEASED)"
+
+docs: deps ## build the Swift documentation with DocC into .build/documentation
+	$(SWIFT) build $(BUILD_FLAGS) --target GrepvineTesting
+	Scripts/docs.sh "$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)" .build/documentation
 
 lint: ## check source formatting
 	$(SWIFT) format lint --recursive --strict $(FORMATTED)
