@@ -39,7 +39,7 @@ def becomes_true(condition, seconds):
         try:
             if condition():
                 return True
-        except redis.RedisError:
+        except (redis.RedisError, redis.exceptions.RedisClusterException):
             pass
         time.sleep(0.001)
     return False

@@ -180,6 +180,12 @@ struct ClientTrackingTests {
         #expect(cluster.send("GET k") == "_\r\n" + push("k"))
     }
 
+    @Test("HELLO reports a server and version with which redis-py enables its cache")
+    func hello() {
+        let reply = TestRedisClient(TestNode()).run("HELLO 3")
+        #expect(reply.contains("server\r\n$5\r\nredis\r\n$7\r\nversion\r\n$5\r\n7.4.0\r\n"))
+    }
+
     @Test("OFF and RESET end tracking", arguments: ["CLIENT TRACKING OFF", "RESET"])
     func off(_ command: String) {
         let cluster = ThreeNodeCluster.tracking()

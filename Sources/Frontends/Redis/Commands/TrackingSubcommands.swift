@@ -132,7 +132,7 @@ enum TrackingSubcommands {
                 throw Self.error("OPTIN and OPTOUT are not compatible with BCAST")
             }
             guard !flags.isSuperset(of: ["OPTIN", "OPTOUT"]) else {
-                throw Self.error("You can't use both OPTIN and OPTOUT")
+                throw Self.error("You can't specify both OPTIN mode and OPTOUT mode")
             }
             if let old, old.selection != .all, selection != .all, old.selection != selection {
                 throw Self.error("You can't switch OPTIN/OPTOUT mode " + advice)
