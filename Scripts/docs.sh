@@ -26,6 +26,9 @@ c_modules=()
 for map in Sources/C*/module.modulemap "$build"/C*.build/module.modulemap; do
     c_modules+=(-Xcc "-fmodule-map-file=$map")
 done
+for headers in Sources/C*/include; do
+    c_modules+=(-Xcc "-I$headers")
+done
 
 # Documents the module of a folder in Sources, with the symbols that it re-exports from others.
 document() {
