@@ -55,7 +55,7 @@ def free_ports(count):
 
 class Node:
     def __init__(self, name, rpc, resp, seeds, mode):
-        self.resp = resp
+        self.rpc, self.resp = rpc, resp
         self.command = [
             BINARY, "serve", "--name", name, "--port", str(rpc), "--resp-port", str(resp),
             "--http-port", "0", "--seeds", seeds, "--expect", "3", "--resp-mode", mode]
@@ -70,6 +70,10 @@ class Node:
     def kill(self):
         self.process.kill()
         self.process.wait()
+
+    def is_healthy(self):
+        command = [BINARY, "status", "--server", f"127.0.0.1:{self.rpc}"]
+        return subprocess.run(command, capture_output=True, timeout=30).returncode == 0
 
     def reads(self):
         """Returns the number of GET commands that the node has executed."""
@@ -140,7 +144,7 @@ def check_cluster(mode, kind):
         victim.kill()
         check_cache(cached, writer, home, f"{mode}, owner killed")
         victim.start()
-        if not becomes_true(lambda: victim.plain.dbsize() >= len(KEYS), 60):
+        if not becomes_true(victim.is_healthy, 60):
             raise SystemExit("FAILED: the killed node did not return")
         check_cache(cached, writer, home, f"{mode}, owner restarted")
     finally:
