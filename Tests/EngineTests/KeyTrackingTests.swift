@@ -180,6 +180,19 @@ struct KeyTrackingTests {
         #expect(client.dropAllCount == 1 && count == 0)
     }
 
+    @Test("many released keys are swept gradually, except one that the client has read again")
+    func sweep() {
+        let client = PollingClient(owners: 2)
+        for number in 0..<1100 { client.read(Key("k\(number)")) }
+        client.poll(after: 7)
+        client.read("k0")
+        client.write("SET k1 1")
+        client.wait(.milliseconds(6600))
+        let count = client.cluster.nodes[0].node.trackedKeyCount
+        client.write("SET k0 1")
+        #expect(client.invalidated == ["k0"] && count == 1)
+    }
+
     @Test("a key is not tracked unless a quorum of its owners speaks protocol version 8")
     func oldMembers() {
         let client = PollingClient()

@@ -139,7 +139,7 @@ struct HolderTable {
             replica.keyChanges.watch(hash)
         }
         check(key, &context, &replica)
-        while table.bytes > context.limits.maxTrackingMemory, let oldest = table.oldest() {
+        while table.bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
             invalidate(oldest, cause: .zero, &context, &replica) { _ in true }
         }

@@ -5,6 +5,7 @@ struct TrackedEntry {
     let state: KeyState
     /// When the value, or a field of it, expires.
     let expiry: WallTime?
+    /// The clients that hold the key. Until the next sweep, some of them may have released it.
     var clients: Set<UInt64> = []
 }
 
@@ -21,10 +22,16 @@ struct KeyTracker {
     static let maxReadTime = Duration.milliseconds(500)
     /// An estimate of the memory in bytes for each pair of a key and a client.
     private static let holdSize = 64
+    /// The most keys that a client releases at once. More are left to a sweep, which takes this
+    /// many partitions in each tick.
+    private static let maxReleasedKeys = 1024
+    private static let sweptPartitions = 16
 
     private(set) var table = TrackingTable<TrackedEntry>()
     private(set) var clients: [UInt64: TrackingClient] = [:]
     private var holdCount = 0
+    /// The partitions that may have entries with clients that have released them.
+    private var unswept = PartitionSet()
     private var owners = OwnerStreams()
     private var reports = ChangeReports()
     /// The clients in broadcasting mode, in ascending order.
@@ -116,13 +123,31 @@ extension KeyTracker {
     private mutating func releaseKeys(of session: UInt64) {
         guard let keys = clients[session]?.keys else { return }
         clients[session]?.keys = []
-        holdCount -= keys.count
-        for key in keys {
-            let isUnused = table.update(key) { entry in
-                entry.clients.remove(session)
-                return entry.clients.isEmpty
+        guard keys.count <= Self.maxReleasedKeys else {
+            unswept = PartitionSet(Partition.all)
+            return
+        }
+        for key in keys { release(key, of: session) }
+    }
+
+    private mutating func release(_ key: Key, of session: UInt64) {
+        let isUnused = table.update(key) { entry in
+            entry.clients.remove(session)
+            return entry.clients.isEmpty
+        }
+        holdCount -= 1
+        if isUnused == true { table.remove(key) }
+    }
+
+    private mutating func sweep() {
+        for _ in 0..<Self.sweptPartitions {
+            guard let partition = unswept.popFirst() else { return }
+            for key in table.keys(in: partition) {
+                for session in table[key]?.clients ?? []
+                where clients[session]?.keys.contains(key) != true {
+                    release(key, of: session)
+                }
             }
-            if isUnused == true { table.remove(key) }
         }
     }
 
@@ -175,14 +200,12 @@ extension KeyTracker {
             owners.register(read, &context)
             hasOutput = true
         }
-        if table.update(key, { $0.clients.insert(session).inserted }) == true {
-            clients[session]?.keys.insert(key)
-            holdCount += 1
-        }
+        if table.update(key, { $0.clients.insert(session).inserted }) == true { holdCount += 1 }
+        clients[session]?.keys.insert(key)
         owners.limitHeartbeats(to: start)
         currentAt[index] = min(currentAt[index], start)
         allCurrentAt = min(allCurrentAt, start)
-        while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest() {
+        while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
             invalidate(oldest, cause: .zero)
         }
@@ -250,8 +273,7 @@ extension KeyTracker {
     private mutating func invalidate(_ key: Key, cause: Version) {
         guard let entry = table.remove(key) else { return }
         holdCount -= entry.clients.count
-        for session in entry.clients {
-            clients[session]?.keys.remove(key)
+        for session in entry.clients where clients[session]?.keys.remove(key) != nil {
             guard cause == .zero || clients[session]?.options?.isBroadcast != true else { continue }
             clients[session]?.invalidate(key, cause: cause)
             markReady(session)
@@ -274,6 +296,7 @@ extension KeyTracker {
         guard !clients.isEmpty else { return }
         let now = context.now.instant
         expireKeys(at: context.now.wall)
+        sweep()
         applyConfirmations(&context)
         for (key, version) in reports.takeOverdue() { broadcast(key, cause: version) }
         for session in clients.keys.sorted() {

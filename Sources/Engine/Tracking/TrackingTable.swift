@@ -5,15 +5,21 @@ struct TrackingTable<Value> {
     private struct Slot {
         var value: Value
         let serial: UInt64
+        /// The index of the key's entry in `links`.
+        let link: Int
+    }
+
+    /// An element of the circular list of keys in the order of their insertion.
+    private struct Link {
+        var key: Key?
+        var (older, newer) = (0, 0)
     }
 
     /// One dictionary for each partition, so that none of them takes long to grow.
     private var partitions = [[Key: Slot]](repeating: [:], count: Partition.count)
-    /// The keys in the order of their insertion, from index `head`. Removed keys stay until they
-    /// make up half of `orderBytes`.
-    private var order: [(key: Key, serial: UInt64)] = []
-    private var head = 0
-    private var orderBytes = 0
+    /// The first element has no key, and lies between the newest and the oldest one.
+    private var links = [Link()]
+    private var freeLinks: [Int] = []
     private var lastSerial: UInt64 = 0
     private(set) var count = 0
     /// An estimate of the memory in use.
@@ -33,13 +39,15 @@ struct TrackingTable<Value> {
     /// Adds a key, which must be absent.
     mutating func insert(_ value: Value, for key: Key) {
         lastSerial += 1
+        let (link, newest) = (freeLinks.popLast() ?? links.count, links[0].older)
+        if link == links.count { links.append(Link()) }
+        (links[link].key, links[link].older, links[link].newer) = (key, newest, 0)
+        (links[newest].newer, links[0].older) = (link, link)
         let old = partitions[Self.index(of: key)].updateValue(
-            Slot(value: value, serial: lastSerial), forKey: key)
+            Slot(value: value, serial: lastSerial, link: link), forKey: key)
         precondition(old == nil, "\(key) is tracked already")
-        order.append((key, lastSerial))
         count += 1
         bytes += Self.size(of: key)
-        orderBytes += Self.size(of: key)
     }
 
     @discardableResult
@@ -49,18 +57,14 @@ struct TrackingTable<Value> {
         if partitions[partition].isEmpty { partitions[partition] = [:] }
         count -= 1
         bytes -= Self.size(of: key)
-        if orderBytes > 2 * bytes + 65_536 {
-            order = order[head...].filter(isCurrent)
-            (head, orderBytes) = (0, bytes)
-        }
+        let (older, newer) = (links[slot.link].older, links[slot.link].newer)
+        (links[older].newer, links[newer].older, links[slot.link].key) = (newer, older, nil)
+        freeLinks.append(slot.link)
         return slot.value
     }
 
-    /// Returns the key that was inserted first; nil if the table is empty.
-    mutating func oldest() -> Key? {
-        while head < order.count, !isCurrent(order[head]) { head += 1 }
-        return head < order.count ? order[head].key : nil
-    }
+    /// The key that was inserted first; nil if the table is empty.
+    var oldest: Key? { links[links[0].newer].key }
 
     func isEmpty(_ partition: Partition) -> Bool { partitions[Int(partition.number)].isEmpty }
 
@@ -71,10 +75,6 @@ struct TrackingTable<Value> {
             found.append((key, slot.serial))
         }
         return found.sorted { $0.serial < $1.serial }.map(\.key)
-    }
-
-    private func isCurrent(_ item: (key: Key, serial: UInt64)) -> Bool {
-        partitions[Self.index(of: item.key)][item.key]?.serial == item.serial
     }
 
     private static func index(of key: Key) -> Int { Int(Partition(of: key).number) }
