@@ -46,9 +46,7 @@ extension Client {
         do {
             return try await send(request, at: address, timeout: timeout)
         } catch {
-            guard error.code == .badRequest, error.message.hasPrefix("cannot decode") else {
-                throw error
-            }
+            guard error.isUnknownRequest else { throw error }
             throw Failure(
                 .notEnabled,
                 "the node runs an older release, which does not know this request; upgrade it or"

@@ -1,5 +1,11 @@
 public import GrepvineDistCore
 
+#if canImport(FoundationEssentials)
+    public import FoundationEssentials
+#else
+    public import Foundation
+#endif
+
 extension Failure.Code {
     /// The client has not been started, or has been shut down. Nothing was sent.
     public static let notRunning = GrepvineFailure.Code(rawValue: "not-running")
@@ -45,9 +51,18 @@ extension Failure {
         do { return try await calls() } catch { throw Failure(callError: error) }
     }
 
+    /// Whether a node could not decode the request, as when it runs an older release.
+    var isUnknownRequest: Bool { code == .badRequest && message.hasPrefix("cannot decode") }
+
     static let taskCancelled = Failure(.cancelled, "the task was cancelled")
     static let neverStarted = Failure(
         .notRunning, "the client is not running; call start() or run(), or use withClient")
     static let clientShutDown = Failure(
         .notRunning, "the client was shut down and cannot be restarted")
+}
+
+// Nothing refers to this conformance, so a static linker would omit a file that had only it.
+extension GrepvineFailure: LocalizedError {
+    /// The failure's description, which `localizedDescription` also returns.
+    public var errorDescription: String? { description }
 }

@@ -60,7 +60,11 @@ struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
             return try element(page.removeFirst())
         } catch {
             (pager, page) = (nil, [])
-            throw error
+            guard (error as? GrepvineFailure)?.isUnknownRequest == true else { throw error }
+            throw GrepvineFailure(
+                .notEnabled,
+                "the node runs an older release, which cannot list keys at QUORUM; upgrade it or"
+                    + " use the consistency level ONE")
         }
     }
 }
