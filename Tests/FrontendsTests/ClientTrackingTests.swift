@@ -65,7 +65,7 @@ struct ClientTrackingTests {
     @Test("a read is invalidated once, by the next change of its key", arguments: reads, [2, 3])
     func read(_ commands: [String], owners: Int) {
         let cluster = ThreeNodeCluster.tracking(owners: owners)
-        #expect(cluster.change(commands[0]) == "")
+        #expect(cluster.change(commands[0]) + cluster.wait(.milliseconds(50)) == "")
         let reply = cluster.send(commands[1])
         #expect(!reply.isEmpty && !reply.hasPrefix("-") && !reply.contains("invalidate"))
         #expect(cluster.wait(.milliseconds(300)) == "" && cluster.change("SET other 1") == "")

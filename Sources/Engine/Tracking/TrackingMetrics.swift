@@ -34,7 +34,7 @@ extension PrometheusRenderer {
             metrics.evictions)
         report.counter(
             "tracking_unconfirmed_total",
-            "Keys invalidated because no quorum of their owners confirmed them in time.",
+            "Keys invalidated because no quorum of owners answered this node in time.",
             metrics.unconfirmedKeys)
         report.counter(
             "tracking_broken_streams_total",
