@@ -1,3 +1,4 @@
+import Foundation
 import GrepvineClient
 import GrepvineServer
 import GrepvineTransport
@@ -40,7 +41,9 @@ extension ClusterTests {
 
         /// Writes and reads concurrently, including a value that does not fit a socket's buffer.
         private func transfer(_ client: GrepvineClient) async throws {
-            let large = (0..<6_000_000).map { UInt8(truncatingIfNeeded: $0 &* $0 >> 9) }
+            // 5 MiB that compression does not shrink: the block is longer than zlib's window.
+            var large = (0..<40 << 10).map { _ in UInt8.random(in: 0...255) }
+            for _ in 0..<7 { large += large }
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for number in 0..<100 {
                     group.addTask {
@@ -52,8 +55,7 @@ extension ClusterTests {
             }
             try await eventually("the large value is stored") {
                 try await client.set("large", large)
-                let isEqual = try await client.get("large")?.value == large
-                return isEqual
+                return try await client.get("large").map { Data($0.value) } == Data(large)
             }
             try await client.delete("large")
         }
