@@ -57,7 +57,7 @@ class Table:
         if is_met is not None:
             self.verdicts.append(is_met)
             verdict = " met" if is_met else " MISSED"
-        print(f"{name:<47}{result:>11}{baseline:>11}{factor:>8}{goal:>9}{verdict}", flush=True)
+        print(f"{name:<47}{result:>11}{baseline:>11}{factor:>10}{goal:>9}{verdict}", flush=True)
 
     def comparison(self, name, result, baseline, factor, goal=None):
         verdict = (f">={goal}", factor >= goal) if goal else ()
