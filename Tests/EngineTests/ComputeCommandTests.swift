@@ -23,12 +23,15 @@ struct ComputeCommandTests {
         return cluster
     }
 
-    /// Sends requests at once from different connections, and returns the responses in order.
-    private func responses(to requests: [Request], _ cluster: ThreeNodeCluster) -> [Response] {
+    /// Sends requests at once, by default from different connections, and returns the responses in
+    /// order.
+    private func responses(
+        to requests: [Request], session: UInt64? = nil, _ cluster: ThreeNodeCluster
+    ) -> [Response] {
         let test = cluster.nodes[0]
         defer { test.node.effects = [] }
         for (number, request) in requests.enumerated() {
-            let id = RequestID(session: 100 + UInt64(number), number: UInt64(number))
+            let id = RequestID(session: session ?? 100 + UInt64(number), number: UInt64(number))
             test.node.handle(.request(request, id, deadline: nil), at: test.now)
         }
         _ = cluster.exchange()
@@ -69,7 +72,10 @@ struct ComputeCommandTests {
         let cluster = try Self.cluster()
         let fence = try send(.fence, cluster)
         #expect(fence.reply == .ok)
-        #expect(!cluster.call(commands).reply.contains("-"))
+        for command in commands {
+            let reply = cluster.call([command]).reply
+            #expect(!reply.isEmpty && !reply.hasPrefix("-"))
+        }
         cluster.advance(.seconds(1))
         #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .null)
         #expect(cluster.call([["GET", "k"]]).reply == "$-1\r\n")
@@ -79,10 +85,11 @@ struct ComputeCommandTests {
     func fills() throws {
         let cluster = try Self.cluster()
         let fence = try send(.fence, cluster)
-        _ = cluster.call([
+        let commands = [
             ["GET", "k"], ["DEL", "a", "b"], ["MULTI"], ["EXISTS", "k"], ["DEL", "a"], ["EXEC"],
             ["EVAL", "return redis.call('get', KEYS[1])", "1", "k"],
-        ])
+        ]
+        for command in commands { #expect(!cluster.call([command]).reply.isEmpty) }
         #expect(try send(.inspect, on: "a", cluster).version == .zero)
         #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .ok)
         #expect(cluster.call([["GET", "k"]]).reply == "$8\r\ncomputed\r\n")
@@ -142,6 +149,15 @@ struct ComputeCommandTests {
         #expect(try reply(.release(holder: 2, .init(fence: fence, ttl: .seconds(5)))) == .ok)
         #expect(try reply(Self.acquire) == .text("\(fence)"))
         #expect(try reply(.acquire(holder: 1, ttl: .seconds(5), replacing: fence)) == .ok)
+    }
+
+    @Test("a read that is queued behind a lease command does not require the lease's version")
+    func readAfterLease() throws {
+        let cluster = try Self.cluster()
+        try send(.fence, cluster)
+        let requests: [Request] = [.atomic("k", AtomicCommand(Self.acquire)), .get("k", .one)]
+        #expect(
+            responses(to: requests, session: 99, cluster) == [.atomic(.ok, .zero), .entry(nil)])
     }
 
     @Test("a fence and a lease survive the eviction of the values around them")

@@ -343,6 +343,11 @@ extension AtomicCommandCoordinator {
             context.reply(receipt, to: expiry.change.request)
         case .systemRecord(let request, let id):
             context.reply(request.response(from: response, context), to: id)
+        case .computeLease(let id):
+            guard case .atomic(let reply, _) = response else {
+                return context.reply(response, to: id)
+            }
+            context.reply(.atomic(reply, .zero), to: id)
         case .none: break
         }
     }

@@ -36,7 +36,8 @@ extension Node {
         }
         let isLease = command.name == ComputeCommand.leaseName
         atomicCommands.execute(
-            command, on: isLease ? InternalKey.computeLease(of: key) : key, .client(id), until: end,
+            command, on: isLease ? InternalKey.computeLease(of: key) : key,
+            isLease ? .computeLease(id) : .client(id), until: end,
             &context, &replica)
     }
 
