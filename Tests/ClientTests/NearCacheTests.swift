@@ -58,13 +58,14 @@ struct NearCacheTests {
     }
 
     private func withFakeNode(
-        maxStaleness: Duration = .seconds(600), _ body: (Client, FakeNode) async throws -> Void
+        maxStaleness: Duration = .seconds(600), maxInFlight: Int = 1024,
+        _ body: (Client, FakeNode) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.onData(Self.tracking)
         var configuration = Self.configuration(cluster.seeds, maxStaleness: maxStaleness)
-        configuration.maxInFlight = 1
+        configuration.maxInFlight = maxInFlight
         try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
 
@@ -174,7 +175,8 @@ struct NearCacheTests {
 
     @Test("a write that times out drops its key")
     func unknownOutcome() async throws {
-        try await withFakeNode { client, _ in
+        // The outstanding poll must leave the only place to the write.
+        try await withFakeNode(maxInFlight: 1) { client, _ in
             try await client.hit("k")
             let failure = await thrown {
                 try await client.set("k", "new", timeout: .milliseconds(20))
@@ -225,22 +227,23 @@ struct NearCacheTests {
         }
     }
 
-    @Test("a miss moves to another owner if the first one does not respond")
-    func pausedOwner() async throws {
-        let cluster = try FakeCluster(2, replicas: 2)
+    @Test("a miss moves from one silent owner to the next until one responds")
+    func pausedOwners() async throws {
+        let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
         var configuration = Self.configuration(cluster.seeds)
         configuration.ownerTimeout = .milliseconds(50)
         try await withClient(configuration) { client in
             for seed in cluster.seeds { _ = try await client.settings(of: seed) }
-            let topology = cluster.topology(epoch: 1, replicas: 2)
-            cluster.holdData()
-            cluster.nodes[1].onRequest {
-                $0.isTopology ? .reply(.topology(topology)) : Self.tracking($0)
+            let topology = cluster.topology(epoch: 1, replicas: 3)
+            for node in cluster.nodes {
+                let isPaused = node !== cluster.nodes[2]
+                node.onRequest {
+                    $0.isTopology
+                        ? .reply(.topology(topology)) : isPaused ? .hold : Self.tracking($0)
+                }
             }
-            let key = cluster.key(ownedBy: 0)
-            #expect(try await client.get(key)?.text == "old")
-            #expect(await cluster.nodes[0].data(2).last?.request == .trackedGet(key))
+            #expect(try await client.get(cluster.key(ownedBy: 0))?.text == "old")
         }
     }
 

@@ -163,8 +163,8 @@ struct NearCacheTests {
         let request = near.begin("deleted", atLeast: version(2))
         near.end("deleted", request, .tracked(nil))
         for key in ["k", "deleted"] as [Key] {
-            #expect(near.lookup(key, atLeast: version(2)) != nil)
-            #expect(near.lookup(key, atLeast: version(3)) == nil)
+            let isHit = [2, 3].map { near.lookup(key, atLeast: version($0)) != nil }
+            #expect(isHit == [true, false])
         }
     }
 

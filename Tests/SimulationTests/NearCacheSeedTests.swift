@@ -22,14 +22,17 @@ struct NearCacheSeedTests {
     @Test(
         "the simulator detects a near cache that is too stale or keeps nothing",
         arguments: [
-            (.lostInvalidations, "and the bound is"), (.confirmationsOnArrival, "and the bound is"),
-            (.cachedOwnWrites, "the client itself has seen"),
-            (.needlessInvalidations, "the near cache"),
-        ] as [(NodeConfiguration.PlantedBug, String)])
-    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, message: String) {
+            (.lostInvalidations, "and the bound is", 8),
+            (.confirmationsOnArrival, "and the bound is", 10),
+            (.cachedOwnWrites, "the client itself has seen", 8),
+            (.needlessInvalidations, "in a calm cluster", 8),
+        ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
+    func findsPlantedBug(
+        _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
+    ) {
         var options = SimulationOptions()
         options.plantedBug = bug
-        let found = Self.seeds.first { seed in
+        let found = ([known] + Self.seeds).first { seed in
             Simulation.run(seed: seed, options: options).violations.contains {
                 $0.contains(message)
             }

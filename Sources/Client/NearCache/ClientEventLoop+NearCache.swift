@@ -11,6 +11,8 @@ struct LinkTracking {
     var poll = InvalidationPoll()
     /// The key of each tracked read that awaits its response.
     var reads: [UInt64: Key] = [:]
+    /// The arrival of the latest response. A running node answers a poll several times a second.
+    var heardAt = Instant.start
 }
 
 /// Tracked reads and polls for invalidations (design decision 0098).
@@ -41,7 +43,7 @@ extension ClientEventLoop {
                 $0.beginFill(of: key, atLeast: atLeast, request: id, on: link.token, at: now)
             }
         }
-        guard let deadline = rerouteDeadline(of: call) else { return }
+        guard let deadline = rerouteDeadline(of: call, on: link) else { return }
         wake(at: deadline)
         for owner in ownerLinks(of: call) where owner.state == .idle && owner.retryAt <= now {
             connect(owner)
@@ -51,6 +53,7 @@ extension ClientEventLoop {
     /// Passes a response to the near cache if it answers a poll or a tracked read.
     func track(_ response: Response, to id: UInt64, on link: NodeLink) {
         guard let nearCache else { return }
+        link.tracking?.heardAt = now
         if link.tracking?.poll.request == id {
             guard let update = link.tracking?.poll.end(response, at: now) else { return }
             nearCache.apply(update, from: link.token)
@@ -72,13 +75,14 @@ extension ClientEventLoop {
         nearCache?.disconnect(link.token)
     }
 
-    /// Sends the misses that an owner has not answered within `ownerTimeout` to another owner. One
+    /// Sends the misses of an owner that has been silent for `ownerTimeout` to another owner. One
     /// node coordinates each miss, so a paused node would otherwise hold it until its deadline.
     func rerouteSlowCacheMisses() {
         guard nearCache != nil else { return }
         for link in Array(links.values) {
             for (id, call) in link.inFlight {
-                guard case .trackedGet = call.request, let deadline = rerouteDeadline(of: call)
+                guard case .trackedGet = call.request,
+                    let deadline = rerouteDeadline(of: call, on: link)
                 else { continue }
                 guard deadline <= now else {
                     wake(at: deadline)
@@ -94,10 +98,14 @@ extension ClientEventLoop {
         }
     }
 
-    /// The time at which a miss moves to another owner. It moves at most once.
-    private func rerouteDeadline(of call: PendingCall) -> Instant? {
-        guard call.sendCount == 1, routesDirectly else { return nil }
-        return call.deadline - call.timeout + configuration.ownerTimeout
+    /// The time at which a miss moves to another owner. A node that still answers keeps it: that
+    /// node may itself be waiting for a paused owner, which must not get the call next.
+    private func rerouteDeadline(of call: PendingCall, on link: NodeLink) -> Instant? {
+        guard call.sendCount < Self.maxSends - 1, routesDirectly else { return nil }
+        let wait = configuration.ownerTimeout
+        return max(
+            call.deadline - call.timeout + wait * call.sendCount,
+            (link.tracking?.heardAt ?? .start) + wait)
     }
 
     private func ownerLinks(of call: PendingCall) -> [NodeLink] {
