@@ -126,6 +126,7 @@ struct ServeTests {
         fromCLI.advertisedHost = nil
         // An embedded node is also named after its host, but only when it starts.
         fromCLI.isNamedByHost = false
+        fromCLI.isFromFlags = false
         #expect("\(fromCLI)" == "\(ServerConfiguration())")
     }
 
