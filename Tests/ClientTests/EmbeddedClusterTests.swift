@@ -19,6 +19,23 @@ struct EmbeddedClusterTests {
         }
     }
 
+    @Test("a leave that waits for a member that is down times out, and names that member")
+    func blockedLeave() async throws {
+        try await withTestCluster(nodes: 4) { cluster in
+            try await cluster.stop(3)
+            var failure: Failure?
+            // The first attempts can end before the council has decided.
+            while failure?.message.contains("still moving; node-3 is") != true {
+                failure = await thrown {
+                    try await cluster.servers[0].leave(timeout: .milliseconds(300))
+                }
+                try #require(failure?.code == .timedOut)
+                try Task.checkCancellation()
+            }
+            #expect(failure?.isDefinite == false)
+        }
+    }
+
     @Test("nodes whose tasks are cancelled together hand over in turn, and the last ones stop")
     func leaveOnShutdown() async throws {
         try await withTestCluster(nodes: 1) {

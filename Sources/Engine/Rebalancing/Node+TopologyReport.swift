@@ -13,6 +13,12 @@ extension Node {
         }
     }
 
+    /// The reasons why the current rebalance cannot proceed; empty if none is known.
+    package var rebalanceObstacles: [String] {
+        guard case .topologyReport(let report) = topologyReport(after: nil) else { return [] }
+        return report.obstacles
+    }
+
     func stopCheck(of names: [String]) -> Response {
         answer { (view) throws(Failure) in .stopCheck(reasons: try view.reasonsNotToStop(names)) }
     }

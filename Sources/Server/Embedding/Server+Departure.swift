@@ -79,8 +79,11 @@ extension Server {
             let id = RequestID(session: Self.departureSession, number: 0)
             node.submit(.leave([configuration.node.name]), id)
         case .stop: beginShutdown()
-        case .fail(let requests, let failure):
+        case .fail(let requests, var failure):
             guard !requests.isEmpty else { return }
+            if failure.code == .timedOut {
+                failure.message += node.rebalanceObstacles.map { "; \($0)" }.joined()
+            }
             logEvent(LogEvent(.warning, "leave-failed", ["reason": .text(failure.message)]))
             for request in requests {
                 if let caller = request.caller {
