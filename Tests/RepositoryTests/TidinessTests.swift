@@ -76,6 +76,15 @@ struct TidinessTests {
         #expect(Self.lineLimitExceptions.keys.filter { !Repository.exists($0) } == [])
     }
 
+    @Test("no joinable thread is discarded, because its stack would never be freed")
+    func noDiscardedThreads() {
+        let sources = Repository.files.filter {
+            $0.path.hasPrefix("Sources/") && $0.contains("WorkerThread(")
+        }
+        let found = violations(in: sources) { $0.contains("_ = WorkerThread(") ? "discarded" : nil }
+        #expect(found == [])
+    }
+
     @Test("no test is disabled")
     func noDisabledTests() {
         let found = Repository.swiftFiles.filter { $0.path.hasPrefix("Tests/") }.flatMap { file in

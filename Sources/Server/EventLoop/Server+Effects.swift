@@ -157,7 +157,8 @@ extension Server {
     /// Resolves a seed's host name on a separate thread, because a DNS lookup can take seconds.
     private func resolveSeed(_ name: Address) {
         let commands = commands
-        _ = WorkerThread("resolve") {
+        // If no thread can be created, the next periodic lookup tries again.
+        _ = WorkerThread.detach("resolve") {
             let found = (try? Resolver.resolve(name)) ?? []
             _ = commands.post(.resolvedSeed(name, found.map(\.address)))
         }
