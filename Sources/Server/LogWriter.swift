@@ -71,9 +71,11 @@ package struct LogWriter: Sendable {
         emit(event, at: time)
     }
 
+    /// False also if the reader has gone. A write would then raise SIGPIPE, which ends an
+    /// application that embeds the node and does not ignore that signal.
     private var isWritable: Bool {
         var entry = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
-        return poll(&entry, 1, 0) == 1 && entry.revents & Int16(POLLOUT) != 0
+        return poll(&entry, 1, 0) == 1 && entry.revents == Int16(POLLOUT)
     }
 
     private func emit(_ event: LogEvent, at time: WallTime) {

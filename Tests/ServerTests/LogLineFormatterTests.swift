@@ -75,6 +75,23 @@ struct LogLineFormatterTests {
         #expect(text.contains(#""event":"log-lines-dropped","count":\#(attempts - kept)}"#))
     }
 
+    @Test("logging to a pipe without a reader does not raise SIGPIPE")
+    func closedReader() throws {
+        var ends: [Int32] = [0, 0]
+        try #require(pipe(&ends) == 0)
+        close(ends[0])
+        defer { close(ends[1]) }
+        // A blocked signal stays pending even if another test has made the process ignore it.
+        var (blocked, previous, pending) = (sigset_t(), sigset_t(), sigset_t())
+        sigaddset(&blocked, SIGPIPE)
+        pthread_sigmask(SIG_BLOCK, &blocked, &previous)
+        defer { pthread_sigmask(SIG_SETMASK, &previous, nil) }
+        var writer = LogWriter(node: "n", format: .json, descriptor: ends[1])
+        writer.write(event, at: time)
+        sigpending(&pending)
+        #expect(sigismember(&pending, SIGPIPE) == 0)
+    }
+
     @Test("events below the minimum level are not written")
     func minimum() throws {
         var ends: [Int32] = [0, 0]
