@@ -52,8 +52,18 @@ struct SurfaceTests {
     }
 
     /// Compiles `file` and returns the diagnostics, or an empty string on success.
-    private func compilerErrors(to file: URL, _ options: [String] = ["-typecheck"]) throws -> String
-    {
+    private func compilerErrors(
+        to file: URL, _ options: [String] = ["-typecheck"]
+    ) async throws -> String {
+        // Waiting on the thread pool would make the calls of concurrent tests time out.
+        try await withCheckedThrowingContinuation { continuation in
+            Thread.detachNewThread {
+                continuation.resume(with: Result { try runCompiler(on: file, options) })
+            }
+        }
+    }
+
+    private func runCompiler(on file: URL, _ options: [String]) throws -> String {
         let process = Process()
         process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
         process.arguments =
@@ -80,28 +90,29 @@ struct SurfaceTests {
     }
 
     @Test("public names do not collide with those of web frameworks")
-    func names() throws {
+    func names() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let types = Self.names.map { "public struct \($0) { public init() {} }" }
         let web = try write(types.joined(separator: "\n"), "Web.swift")
         let module = folder.appendingPathComponent("Web.swiftmodule").path
-        let made = try compilerErrors(
+        let made = try await compilerErrors(
             to: web, ["-parse-as-library", "-module-name", "Web", "-emit-module", "-o", module])
         #expect(made == "")
         let uses = Self.names.map { "func use(_ value: \($0)) {}" }
         let imports = "import GrepvineClient\nimport GrepvineServer\nimport Web\n"
         let application = try write(imports + uses.joined(separator: "\n"), "Application.swift")
-        #expect(try compilerErrors(to: application, ["-typecheck", "-parse-as-library"]) == "")
+        #expect(
+            try await compilerErrors(to: application, ["-typecheck", "-parse-as-library"]) == "")
     }
 
     @Test("each snippet compiles outside this package")
-    func snippets() throws {
+    func snippets() async throws {
         defer { try? FileManager.default.removeItem(at: folder) }
         let snippets = try FileManager.default.contentsOfDirectory(
             at: Self.root.appendingPathComponent("Snippets"), includingPropertiesForKeys: nil)
         #expect(snippets.count >= 7)
         for snippet in snippets {
-            #expect(try compilerErrors(to: snippet) == "")
+            #expect(try await compilerErrors(to: snippet) == "")
             // Snippets should use the default port, 7946.
             let text = try String(contentsOf: snippet, encoding: .utf8)
             #expect(!text.contains("port: 70"), "\(snippet.lastPathComponent)")
