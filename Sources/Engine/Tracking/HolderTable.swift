@@ -30,6 +30,8 @@ struct HolderTable {
     private static let streamTimeout = Duration.seconds(5)
 
     private var table = TrackingTable<[Holder]>()
+    /// The number of registrations in the table, over all keys.
+    private var holderCount = 0
     private var streams: [NodeID: Stream] = [:]
     /// The trackers that have prefixes, in ascending order.
     private var broadcastTrackers: [NodeID] = []
@@ -40,7 +42,7 @@ struct HolderTable {
     private(set) var hasOutput = false
 
     var count: Int { table.count }
-    var bytes: Int { table.bytes }
+    var bytes: Int { table.bytes + holderCount * MemoryLayout<Holder>.stride }
 
     mutating func handle(
         _ message: TrackMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext,
@@ -121,25 +123,27 @@ struct HolderTable {
         streams = streams.filter { $0.value.lastHeard > limit }
         updateBroadcast(&replica)
         guard streams.isEmpty else { return }
-        table = TrackingTable()
+        (table, holderCount) = (TrackingTable(), 0)
         replica.keyChanges.unwatchAll()
     }
 
     private mutating func register(
         _ key: Key, _ holder: Holder, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let isKnown = table.update(key) { holders in
+        let added: Int? = table.update(key) { holders in
+            let count = holders.count
             holders.removeAll { $0.node == holder.node }
             holders.append(holder)
-            return true
+            return holders.count - count
         }
-        if isKnown == nil {
+        holderCount += added ?? 1
+        if added == nil {
             table.insert([holder], for: key)
             let hash = replica.trackingHash(of: key)
             replica.keyChanges.watch(hash)
         }
         check(key, &context, &replica)
-        while table.bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
+        while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
             context.metrics.tracking.evictions += 1
             invalidate(oldest, cause: .zero, &context, &replica) { _ in true }
         }
@@ -192,6 +196,7 @@ struct HolderTable {
             add(.invalidated(held, cause: newer), size: held.size, for: holder.node, &context)
         }
         let remaining = holders.filter { !isOutdated($0.state) }
+        holderCount -= holders.count - remaining.count
         if remaining.isEmpty {
             table.remove(key)
             let hash = replica.trackingHash(of: key)

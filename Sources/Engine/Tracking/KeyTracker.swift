@@ -20,7 +20,8 @@ struct KeyTracker {
     /// The longest read whose result is tracked. A slower one would leave too little time for the
     /// first confirmation.
     static let maxReadTime = Duration.milliseconds(500)
-    /// An estimate of the memory in bytes for each pair of a key and a client.
+    /// An estimate of the memory in bytes for each pair of a key and a client. All clients share
+    /// the bytes of the key with the table.
     private static let holdSize = 64
     /// The most keys that a client releases at once. More are left to a sweep, which takes this
     /// many partitions in each tick.
@@ -201,7 +202,7 @@ extension KeyTracker {
             hasOutput = true
         }
         if table.update(key, { $0.clients.insert(session).inserted }) == true { holdCount += 1 }
-        clients[session]?.keys.insert(key)
+        if let shared = table.stored(key) { clients[session]?.keys.insert(shared) }
         owners.limitHeartbeats(to: start)
         currentAt[index] = min(currentAt[index], start)
         allCurrentAt = min(allCurrentAt, start)

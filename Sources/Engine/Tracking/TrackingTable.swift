@@ -29,6 +29,12 @@ struct TrackingTable<Value> {
 
     subscript(key: Key) -> Value? { partitions[Self.index(of: key)][key]?.value }
 
+    /// Returns the table's own instance of a key, which can be kept without a second copy of its
+    /// bytes; nil if the key is absent.
+    func stored(_ key: Key) -> Key? {
+        partitions[Self.index(of: key)][key].flatMap { links[$0.link].key }
+    }
+
     /// Changes the value of a key in place. Returns nil if the key is absent.
     mutating func update<Result>(_ key: Key, _ body: (inout Value) -> Result) -> Result? {
         let partition = Self.index(of: key)
