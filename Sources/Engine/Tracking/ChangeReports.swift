@@ -39,9 +39,9 @@ struct ChangeReports {
             waiting.insert(change)
             return false
         }
-        waiting.remove(change)
-        olderWaiting.remove(change)
-        return count == needed
+        // When a move ends, `needed` falls, and the count of a waiting change can skip it.
+        let (recent, older) = (waiting.remove(change), olderWaiting.remove(change))
+        return count == needed || recent != nil || older != nil
     }
 
     /// Returns the changes that have waited for a quorum since before the previous call. An owner
