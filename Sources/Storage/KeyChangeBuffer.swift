@@ -30,6 +30,9 @@ package struct KeyChangeBuffer {
         case none
         /// Deletions and expirations.
         case removals
+        /// Writes too.
+        case writes
+        /// Also the values that are removed without a tombstone, and deletes of absent keys.
         case all
 
         package static func < (left: Self, right: Self) -> Bool { left.rawValue < right.rawValue }
@@ -123,7 +126,12 @@ package struct KeyChangeBuffer {
         _ kind: KeyChange.Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: Version,
         isCopy: Bool
     ) {
-        let needed: Filter = kind == .deleted || kind == .expired ? .removals : .all
+        let needed: Filter =
+            switch kind {
+            case .deleted, .expired: .removals
+            case .written: .writes
+            case .removed, .absentKeyDeleted: .all
+            }
         guard filter >= needed || watched[hash] != nil, !InternalKey.contains(key) else { return }
         hasBatch = true
         guard batch.changes.count < Self.maxChanges, batch.keyBytes < Self.maxKeyBytes else {

@@ -170,6 +170,48 @@ struct KeyTrackingTests {
         #expect(client.invalidated == ["a", "b"] && count == 3)
     }
 
+    @Test("clients share the bytes of a key, and an owner counts each node that holds it (W6)")
+    func memory() {
+        let cluster = ThreeNodeCluster()
+        func read(on node: Int, by session: UInt64) -> Int {
+            let (test, id) = (cluster.nodes[node], RequestID(session: session, number: 1))
+            let key = Key(String(repeating: "k", count: 100))
+            test.node.handle(.request(.trackedGet(key), id, deadline: nil), at: test.now)
+            _ = cluster.exchange()
+            return cluster.nodes[2].node.holders.bytes
+        }
+        let sizes = [read(on: 0, by: 5), read(on: 0, by: 6), read(on: 1, by: 5)]
+        #expect(sizes[0] == sizes[1] && sizes[1] < sizes[2])
+        let keys = cluster.nodes[0].node.tracker.clients.values.flatMap(\.keys)
+        let addresses = keys.map { $0.bytes.withUnsafeBytes { Int(bitPattern: $0.baseAddress) } }
+        #expect(addresses.count == 2 && Set(addresses).count == 1)
+        cluster.runElsewhere("SET \(keys[0]) 1")
+        _ = cluster.exchange()
+        #expect(cluster.nodes.map { $0.node.holders.bytes } == [0, 0, 0])
+    }
+
+    @Test("a change is announced if the quorum shrinks while its reports arrive")
+    func shrinkingQuorum() {
+        var reports = ChangeReports()
+        let version = Version(clock: HybridTimestamp(rawValue: 9), origin: 8)
+        let announced = [3, 3, 2, 2].map { reports.add("k", version, isRemoval: false, needed: $0) }
+        #expect(announced == [false, false, true, false])
+    }
+
+    @Test("FLUSHALL drops no changes while only keyspace notifications are wanted (I1)")
+    func flushWithSubscriber() {
+        let test = TestNode()
+        let client = TestRedisClient(test)
+        for round in 0..<11 {
+            let pairs = (0..<1000).map { " k\(round):\($0) 1" }
+            _ = client.run("MSET" + pairs.joined())
+        }
+        let subscriber = TestRedisClient(test, id: 4)
+        _ = subscriber.call("PSUBSCRIBE", "__keyevent*")
+        #expect(client.run("DBSIZE") + client.run("FLUSHALL") == ":11000\r\n+OK\r\n")
+        #expect(test.metrics.tracking.droppedChanges == 0)
+    }
+
     @Test("a poll with another sequence number than the latest drops all keys")
     func lostBatch() {
         let client = PollingClient()

@@ -93,7 +93,7 @@ struct RedisDuringMovesTests {
         _ = cluster.client.call("SUBSCRIBE", "__keyevent@0__:set")
         test.node.handle(.linkUp(peer), at: test.now)
         _ = cluster.exchange()
-        #expect(cluster.nodes[1].change { $0.replica.store.keyChanges.filter == .all })
+        #expect(cluster.nodes[1].change { $0.replica.store.keyChanges.filter == .writes })
     }
 
     @Test("a blocked client is served after its key has moved away from its node")

@@ -41,7 +41,7 @@ extension PubSub {
     func announceInterest(to peer: NodeID, _ context: inout NodeContext) {
         let filter = subscriptions.keyEventFilter
         guard filter > .none else { return }
-        let payload: [UInt8] = filter == .all ? [1] : []
+        let payload: [UInt8] = filter == .writes ? [1] : []
         let message = PublishMessage(channel: Self.interestChannel, payload: payload)
         _ = context.send(message, context.nextID(), to: peer)
     }
@@ -63,7 +63,7 @@ extension PubSub {
     ) {
         let now = context.now.instant
         let others: KeyChangeBuffer.Filter =
-            now < peerWriteInterestUntil ? .all : now < peerInterestUntil ? .removals : .none
+            now < peerWriteInterestUntil ? .writes : now < peerInterestUntil ? .removals : .none
         wantedKeyEvents = max(subscriptions.keyEventFilter, others)
         replica.keyChanges.setFilter(wantedKeyEvents, for: .keyspaceNotifications)
     }
@@ -72,7 +72,7 @@ extension PubSub {
     mutating func collect(_ changes: [KeyChange], _ context: inout NodeContext) {
         guard wantedKeyEvents > .none else { return }
         for change in changes where !change.isCopy && change.kind.name != nil {
-            if case .written = change.kind, wantedKeyEvents < .all { continue }
+            if case .written = change.kind, wantedKeyEvents < .writes { continue }
             guard keyEvents.count < Self.maxKeyEvents, keyEventBytes < Self.maxKeyEventBytes else {
                 context.metrics.tracking.droppedChanges += 1
                 continue

@@ -47,7 +47,7 @@ package struct Subscriptions {
 
     /// The keyspace events that this node's subscribers need.
     var keyEventFilter: KeyChangeBuffer.Filter {
-        writeEventCount > 0 ? .all : keyspaceCount > 0 ? .removals : .none
+        writeEventCount > 0 ? .writes : keyspaceCount > 0 ? .removals : .none
     }
 
     /// The total number of a client's subscriptions.
