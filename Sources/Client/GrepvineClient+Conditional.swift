@@ -15,8 +15,8 @@ public enum GrepvineCondition: Hashable, Sendable {
 extension Client {
     /// Atomically writes a value if the key meets a condition.
     ///
-    /// A majority of the key's owners must be reachable. A write that changes neither the value,
-    /// the content type nor the expiry may leave the version unchanged.
+    /// A majority of the key's owners must be reachable. The key gets a new version even if the
+    /// value is the same, so at most one write with the condition `version` succeeds.
     ///
     ///     let isFirst = try await client.set("order:7", "paid", if: .absent) != nil
     ///

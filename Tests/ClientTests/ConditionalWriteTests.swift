@@ -23,6 +23,20 @@ struct ConditionalWriteTests {
         }
     }
 
+    @Test("a write of an equal value changes the version, and a rejected write does not")
+    func equalValue() async throws {
+        try await withSingleNode(maxValueSize: 1024) { client in
+            let first = try await client.set("k", "a").version
+            let large = [UInt8](repeating: 1, count: 2000)
+            let error = await thrown { try await client.set("k", large, if: .version(first)) }
+            #expect(error?.code == .tooLarge)
+            let second = try #require(try await client.set("k", "a", if: .version(first)))
+            #expect(try await client.set("k", "b", if: .version(first)) == nil)
+            let third = try await client.update("k") { $0?.value }
+            #expect(first < second && second < third)
+        }
+    }
+
     @Test("exactly one of many concurrent creations succeeds")
     func oneWinner() async throws {
         try await withSingleNode { client in

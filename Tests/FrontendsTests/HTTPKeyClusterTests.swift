@@ -59,6 +59,15 @@ struct HTTPKeyClusterTests {
         #expect(http.call("GET /v1/keys/k", at: 1).body == "new")
     }
 
+    @Test("of concurrent writes of the stored value with one entity tag, exactly one succeeds")
+    func competingEqualWrites() throws {
+        let tag = try #require(http.call("PUT /v1/keys/k", body: "old")[header: "etag"])
+        for index in 0..<3 {
+            http.start("PUT /v1/keys/k", ["If-Match: " + tag], body: "old", at: index)
+        }
+        #expect((0..<3).map { http.response(at: $0).status }.sorted() == [204, 412, 412])
+    }
+
     @Test("of concurrent writes with one entity tag, exactly one succeeds (C1)")
     func competingEdits() throws {
         let tag = try #require(http.call("PUT /v1/keys/k", body: "old")[header: "etag"])

@@ -153,8 +153,15 @@ extension AtomicCommandCoordinator {
             {
                 hasChanged = true
             }
+            guard command.hasPrecondition, let reply = replies.last, reply != .null else {
+                continue
+            }
+            // An equal value gets a new version too, so that only one writer can use a version.
+            if value != nil, case .array(let results) = reply, results.last == .ok {
+                hasChanged = true
+            }
             // The round's version becomes this command's ETag, so no other change may follow.
-            if command.hasPrecondition, replies.last != .null { break }
+            break
         }
         if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
         guard !missingChunks.rollBackIfNeeded(&value) else { return false }
