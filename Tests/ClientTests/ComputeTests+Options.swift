@@ -42,6 +42,16 @@ extension ComputeTests {
         }
     }
 
+    @Test("a value can be served stale for the longest duration")
+    func longestStaleWindow() async throws {
+        try await withClients { client, _ in
+            _ = try await client.getOrCompute(
+                "k", expiration: .after(.seconds(60)), staleWhileRevalidate: .seconds(Int64.max)
+            ) { [1] }
+            #expect(try await client.get("k")?.value == [1])
+        }
+    }
+
     @Test("a client refreshes a limited number of keys at a time")
     func refreshLimit() async {
         let (table, starts, gate) = (FlightTable(), Journal<Int>(), Journal<Void>())
