@@ -54,6 +54,24 @@ struct GrepTests {
         #expect(requests.count == batches)
     }
 
+    @Test("a cancelled loop gets none of the hits that have already arrived", arguments: [1, 2])
+    func cancelledWithinBatch(_ batches: Int) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        Self.serve(cluster, batches)
+        let events = Journal<GrepEvent>()
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            let loop = Task {
+                for try await event in client.grep(GrepQuery("x")) {
+                    events.add(event)
+                    withUnsafeCurrentTask { $0?.cancel() }
+                }
+            }
+            #expect(await throwsCancellation { try await loop.value })
+        }
+        #expect(events.all.count == 1)
+    }
+
     @Test("a grep for the next page sends the previous page's cursor")
     func cursor() async throws {
         let cluster = try FakeCluster(1)

@@ -134,6 +134,12 @@ private final class GrepExecution {
 
     func next() async throws -> GrepEvent? {
         while true {
+            if Task.isCancelled, next < hits.count || summary != nil {
+                (next, summary) = (hits.count, nil)
+                operation.take()?.end(CancellationError())
+                close()
+                throw CancellationError()
+            }
             if next < hits.count {
                 let hit = hits[next]
                 next += 1
