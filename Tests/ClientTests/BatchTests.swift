@@ -80,6 +80,30 @@ struct BatchTests {
         }
     }
 
+    @Test(
+        "a batch that makes progress outlasts the default timeout, but not its own",
+        arguments: [nil, Duration.seconds(2)])
+    func progress(_ timeout: Duration?) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.holdData()
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        (configuration.maxInFlight, configuration.timeout) = (4, .seconds(2))
+        let (node, keys) = (cluster.nodes[0], (0..<110).map { Key("k\($0)") })
+        let replies = Task {
+            for index in keys.indices {
+                let requests = await node.data(index + 1)
+                try await Task.sleep(for: .milliseconds(20))
+                node.reply(requests[index], .written(FakeCluster.receipt))
+            }
+        }
+        defer { replies.cancel() }
+        let result = try await withClient(configuration) {
+            try await $0.delete(keys, timeout: timeout)
+        }
+        #expect(result.failures.isEmpty == (timeout == nil))
+    }
+
     @Test("a batch with a value that cannot be encoded writes nothing")
     func unencodable() async throws {
         try await withSingleNode { client in

@@ -9,11 +9,13 @@ struct BatchWindow<Output: Sendable>: Sendable {
 
     private let client: Client
     private let timeout: Duration
-    private let deadline: Instant
+    /// Whether each success restarts the timeout, so that the size of a batch cannot make it fail.
+    private let restartsTimeout: Bool
     private let maxCalls: Int
     private let maxBytes: Int
     private let stopsAtFailure: Bool
 
+    private var deadline: Instant
     private var size: Int
     private var unsent: ArraySlice<Item>
     private var inFlight: ArraySlice<(item: Item, call: PendingCall)> = []
@@ -24,15 +26,19 @@ struct BatchWindow<Output: Sendable>: Sendable {
 
     /// - Parameters:
     ///   - count: The number of windows that share the batch's capacity.
+    ///   - timeout: The limit for all requests, or nil for the configuration's `timeout` since the
+    ///     last success.
     ///   - stopsAtFailure: Whether `run` throws the first failure instead of returning it.
     init(
-        _ items: [Item], oneOf count: Int, _ client: Client, timeout: Duration, from start: Instant,
+        _ items: [Item], oneOf count: Int, _ client: Client, timeout: Duration?,
+        from start: Instant,
         stopsAtFailure: Bool
     ) {
         self.client = client
-        self.timeout = timeout
+        self.timeout = timeout ?? client.configuration.timeout
+        restartsTimeout = timeout == nil
         self.stopsAtFailure = stopsAtFailure
-        deadline = start + timeout
+        deadline = start + self.timeout
         maxCalls = max(1, client.maxCallsPerBatch / count)
         maxBytes = client.configuration.maxFrame / 4 / count
         size = maxCalls
@@ -94,6 +100,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
         let response = try await client.awaitReply(to: call).response()
         outcomes.append((item.key, .success(try item.request.output(in: response))))
         size = min(size + 1, maxCalls)
+        if restartsTimeout { deadline = SystemClock.instant() + timeout }
     }
 
     private static func valueSize(of item: Item) -> Int {
@@ -115,8 +122,8 @@ extension Client {
         let groups = groupedByOwner(items)
         let windows = groups.map {
             BatchWindow(
-                $0, oneOf: groups.count, self, timeout: timeout ?? configuration.timeout,
-                from: start, stopsAtFailure: stopsAtFailure)
+                $0, oneOf: groups.count, self, timeout: timeout, from: start,
+                stopsAtFailure: stopsAtFailure)
         }
         if windows.count == 1 { return try await windows[0].run() }
         return try await withThrowingTaskGroup(of: [BatchWindow<Output>.Outcome].self) { group in

@@ -9,8 +9,8 @@ extension Client {
     /// - Parameters:
     ///   - keys: The keys to read. Duplicates are read once.
     ///   - consistency: The consistency level, or nil for the configuration's `readConsistency`.
-    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`.
-    ///     Reassembling a chunked collection can take additional time.
+    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`
+    ///     since the last success. Reassembling a chunked collection can take additional time.
     /// - Returns: The entries by key. Missing and expired keys are omitted.
     /// - Throws: The first failure of any read; see `get(_:consistency:atLeast:timeout:)`.
     public func get(
@@ -53,7 +53,8 @@ extension Client {
     ///     otherwise.
     ///   - expiration: The expiry of each key.
     ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
-    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`.
+    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`
+    ///     since the last success.
     /// - Returns: A receipt or a failure for each key.
     /// - Throws: Only `CancellationError`, after which any of the values may have been written.
     public func set<Value: GrepvineValueConvertible>(
@@ -79,7 +80,8 @@ extension Client {
     /// - Parameters:
     ///   - keys: The keys to delete. Duplicates are deleted once.
     ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
-    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`.
+    ///   - timeout: The time limit shared by all keys, or nil for the configuration's `timeout`
+    ///     since the last success.
     /// - Returns: A receipt or a failure for each key. A receipt's `existed` is true if the key had
     ///   a value.
     /// - Throws: Only `CancellationError`, after which any of the keys may have been deleted.
