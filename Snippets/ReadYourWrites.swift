@@ -11,8 +11,9 @@ try await withClient(configuration) { client in
     let receipt = try await session.set("cart", "3 apples", consistency: .quorum)
     print(try await session.get("cart")?.text ?? "nothing")
 
-    let version = try await client.update("cart") { _ in Array("4 apples".utf8) }
-    session.record(version, of: "cart")
+    if let version = try await client.set("cart", "4 apples", if: .present) {
+        session.record(version, of: "cart")
+    }
 
     // Any client that knows the version gets the same guarantee with `atLeast`.
     let cart = try await client.get("cart", consistency: .one, atLeast: receipt.version)

@@ -51,11 +51,7 @@ extension Client {
         _ keys: some Sequence<some GrepvineKeyConvertible>, as type: Value.Type,
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
     ) async throws -> [GrepvineKey: Value] {
-        let entries = try await get(keys, consistency: consistency, timeout: timeout)
-        return Dictionary(
-            uniqueKeysWithValues: try entries.map { key, entry in
-                (key, try decodeJSON(entry.value, of: key, as: type))
-            })
+        try decodeJSON(try await get(keys, consistency: consistency, timeout: timeout), as: type)
     }
 
     /// Encodes a value as JSON and writes it with content type `json`.
@@ -142,6 +138,15 @@ extension Client {
         } catch {
             throw Failure(.badValue, "cannot encode \(type(of: value)) as JSON: \(error)")
         }
+    }
+
+    func decodeJSON<Value: Decodable>(_ entries: [Key: Entry], as type: Value.Type) throws
+        -> [Key: Value]
+    {
+        Dictionary(
+            uniqueKeysWithValues: try entries.map { key, entry in
+                (key, try decodeJSON(entry.value, of: key, as: type))
+            })
     }
 
     func decodeJSON<Value: Decodable>(

@@ -43,7 +43,7 @@ public final class GrepvineSession: @unchecked Sendable {
     {
         let key = key.grepvineKey
         let entry: Entry?
-        switch lock.withLock({ seen.minVersion(of: key) }) {
+        switch minVersion(of: key) {
         case .none:
             entry = try await client.getFromCacheOrOneOwner(key, atLeast: nil, timeout: timeout)
         case .version(let version):
@@ -98,6 +98,39 @@ public final class GrepvineSession: @unchecked Sendable {
             consistency: consistency, timeout: timeout)
     }
 
+    /// Atomically replaces a value with the result of `transform`, and records the new version.
+    ///
+    /// The parameters, result and failures are those of `GrepvineClient.update`.
+    @discardableResult
+    public func update(
+        _ key: some GrepvineKeyConvertible, contentType: GrepvineContentType? = nil,
+        expiration: GrepvineExpiration = .keep, maxAttempts: Int = 100, timeout: Duration? = nil,
+        _ transform: (GrepvineEntry?) throws -> [UInt8]?
+    ) async throws -> GrepvineVersion {
+        let version = try await client.update(
+            key, contentType: contentType, expiration: expiration, maxAttempts: maxAttempts,
+            timeout: timeout, transform)
+        record(version, of: key)
+        return version
+    }
+
+    /// Atomically replaces a JSON value with the result of `transform`, and records the new
+    /// version.
+    ///
+    /// The parameters, result and failures are those of the client's `update` with `as:`.
+    @discardableResult
+    public func update<Value: Codable>(
+        _ key: some GrepvineKeyConvertible, as type: Value.Type,
+        expiration: GrepvineExpiration = .keep, maxAttempts: Int = 100, timeout: Duration? = nil,
+        _ transform: (Value?) throws -> Value?
+    ) async throws -> GrepvineVersion {
+        let version = try await client.update(
+            key, as: type, expiration: expiration, maxAttempts: maxAttempts, timeout: timeout,
+            transform)
+        record(version, of: key)
+        return version
+    }
+
     /// Deletes a key and records the version of the deletion in the session.
     ///
     /// The parameters, result and failures are those of `GrepvineClient.delete`.
@@ -133,6 +166,10 @@ public final class GrepvineSession: @unchecked Sendable {
     /// and a grep may return stale results for them.
     public var hasUntrackedKeys: Bool { lock.withLock { seen.hasUntrackedKeys } }
 
+    func minVersion(of key: Key) -> SessionVersions.MinVersion {
+        lock.withLock { seen.minVersion(of: key) }
+    }
+
     func addingVersions(_ query: GrepQuery) -> GrepQuery {
         var query = query
         lock.withLock { seen.add(to: &query) }
@@ -143,8 +180,8 @@ public final class GrepvineSession: @unchecked Sendable {
         lock.withLock { seen.recordWithoutEvicting(hit.version, of: hit.key) }
     }
 
-    /// Adds a write that was made outside the session, such as a conditional write, an update or a
-    /// batch. Later reads and greps of the session return this version or a newer one.
+    /// Adds a write that was made outside the session, such as a conditional write. Later reads and
+    /// greps of the session return this version or a newer one.
     ///
     /// - Parameters:
     ///   - version: The version that the write returned.

@@ -17,13 +17,22 @@ extension Client {
         _ keys: some Sequence<some GrepvineKeyConvertible>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws -> [GrepvineKey: GrepvineEntry] {
+        try await entries(of: keys.map(\.grepvineKey), timeout) { _ in (consistency, nil) }
+    }
+
+    /// Reads several keys, each at the level and with the minimum version that `options` returns.
+    func entries(
+        of keys: [Key], _ timeout: Duration?,
+        options: (Key) -> (consistency: Consistency?, atLeast: Version?)
+    ) async throws -> [Key: Entry] {
         var entries: [Key: Entry] = [:]
         var requests: [BatchWindow<Entry?>.Item] = []
-        for key in Set(keys.map(\.grepvineKey)) {
-            if let cached = try cachedEntry(of: key, consistency) {
+        for key in Set(keys) {
+            let (consistency, atLeast) = options(key)
+            if let cached = try cachedEntry(of: key, consistency, atLeast: atLeast) {
                 entries[key] = cached
             } else {
-                requests.append((key, readRequest(for: key, consistency)))
+                requests.append((key, readRequest(for: key, consistency, atLeast: atLeast)))
             }
         }
         try Task.checkCancellation()
@@ -33,7 +42,8 @@ extension Client {
                 guard let entry = try result.get() else { continue }
                 entries[key] =
                     entry.contentType.isChunked
-                    ? try await reassembled(entry, of: key, consistency, timeout) : entry
+                    ? try await reassembled(entry, of: key, options(key).consistency, timeout)
+                    : entry
             }
             return entries
         }
