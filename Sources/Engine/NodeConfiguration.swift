@@ -97,6 +97,7 @@ public struct NodeConfiguration: Sendable {
     /// The settings that `config show` prints for a running node, in order.
     package var settings: [SettingReport] = []
 
+    /// Creates a configuration with the default settings.
     public init() {}
 
     /// Selects the timing of failure detection.
@@ -234,6 +235,7 @@ public struct NodeLimits: Sendable {
     /// Maximum documents in one batch from a replica. Batches to clients hold twice as many.
     package var searchBatchSize = 1024
 
+    /// Creates the default limits.
     public init() {}
 }
 
@@ -264,5 +266,6 @@ public struct NodeTimeouts: Sendable {
     /// seconds.
     public var idleStream = Duration.seconds(60)
 
+    /// Creates the default timeouts.
     public init() {}
 }

@@ -212,11 +212,15 @@ package struct GrepBatch: Hashable, Sendable {
 /// by gossip, so nodes may briefly disagree.
 public struct GrepvineMember: Hashable, Sendable {
     /// A member's state in the SWIM failure detector (Das, Gupta and Motivala, 2002).
-    ///
-    /// A member is `suspect` after a failed probe, and becomes `dead` unless it refutes the
-    /// suspicion in time. A member that announced its departure has `left`.
     public enum Liveness: String, Sendable {
-        case alive, suspect, dead, left
+        /// The member answers probes.
+        case alive
+        /// The member has failed a probe, and becomes `dead` unless it refutes the suspicion.
+        case suspect
+        /// The member has not refuted a suspicion in time.
+        case dead
+        /// The member has announced its departure.
+        case left
     }
 
     package var id: NodeID
