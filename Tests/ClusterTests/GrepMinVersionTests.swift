@@ -167,13 +167,15 @@ extension ClusterTests {
                 // that it may have missed writes.
                 let plain = try await Self.grep(cluster, 2)
                 try #require([0, 3].contains(plain.code))
-                try #require(plain.lines.allSatisfy { $0.hasSuffix(":old needle") })
+                let warnings = plain.code == 3 ? 1 : 0
+                let hits = plain.lines.filter { $0.hasSuffix(":old needle") }
+                try #require(hits.count == plain.lines.count - warnings, "\(plain.lines)")
                 let named = try await Self.grep(cluster, 2, atLeast: seen)
                 try #require(named.code == 3 && named.lines.count == 1, "\(named.lines)")
                 try #require(named.lines[0].contains("or lack the version given by --at-least: "))
                 let metrics = try cluster.http(2, "/metrics").body
-                try #require(
-                    metrics.contains("\ngrepvine_grep_incomplete_total{reason=\"stale\"} 1\n"))
+                let counter = "\ngrepvine_grep_incomplete_total{reason=\"stale\"}"
+                try #require(metrics.contains("\(counter) \(warnings + 1)\n"))
                 try await Self.chaos(cluster, 2, ["heal"])
                 try await eventually("n3 has the new values") {
                     let again = try await Self.grep(cluster, 2, atLeast: seen)
