@@ -127,6 +127,20 @@ struct ClientTrackingTests {
         #expect(cluster.wait(.milliseconds(1200)) == pushAll)
     }
 
+    @Test("BCAST waits for a quorum of reports, but does not count one from another topology")
+    func broadcastQuorum() {
+        let cluster = ThreeNodeCluster.tracking("BCAST")
+        func report(_ key: Key, from index: Int) -> String {
+            cluster.store(key, on: [index])
+            cluster.nodes[index].node.publishChanges()
+            _ = cluster.exchange()
+            return cluster.client.proceed()
+        }
+        #expect([1, 2, 0].map { report("a", from: $0) } == ["", push("a"), ""])
+        cluster.install(cluster.topology(ownedBy: [0, 1, 2]), on: [0])
+        #expect([1, 2, 0].map { report("b", from: $0) } == [push("b"), push("b"), ""])
+    }
+
     @Test("keys are invalidated by their names in their own database")
     func databases() {
         let cluster = ThreeNodeCluster.tracking()

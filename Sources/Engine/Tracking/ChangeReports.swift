@@ -54,6 +54,9 @@ struct ChangeReports {
             .sorted { ($0.version, $0.key) < ($1.version, $1.key) }
     }
 
+    /// Starts counting anew, because the owners may have changed.
+    mutating func forgetCounts() { (olderCounts, counts, bytes, age) = ([:], [:], 0, 0) }
+
     private mutating func forgetOlderCounts() {
         (olderCounts, counts, bytes, age) = (counts, [:], 0, 0)
     }

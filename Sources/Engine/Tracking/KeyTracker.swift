@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 
 /// A key that clients of this node hold in their caches.
 struct TrackedEntry {
@@ -239,8 +240,9 @@ extension KeyTracker {
 // Messages from owners.
 extension KeyTracker {
     mutating func handle(
-        _ message: InvalidateMessage, from owner: NodeID, _ context: borrowing NodeContext
+        _ message: InvalidateMessage, _ envelope: MessageEnvelope, _ context: borrowing NodeContext
     ) {
+        let owner = envelope.sender
         let receipt = owners.receive(message, from: owner)
         if receipt == .broken { (brokenStreams, hasOutput) = (brokenStreams + 1, true) }
         guard receipt == .accepted || receipt == .acceptedAfterGap else { return }
@@ -253,8 +255,17 @@ extension KeyTracker {
             case .invalidated(let held, let cause):
                 if table[held.key]?.state == held.state { invalidate(held.key, cause: cause) }
             case .written(let key, let version):
-                let needed = context.topology?.repliesNeeded(at: .quorum, for: Partition(of: key))
-                if reports.add(key, version, isRemoval: false, needed: needed ?? 1) {
+                // Reports from different topologies may not add up to a quorum in any of them, so
+                // each one that cannot be counted is announced.
+                let partition = Partition(of: key)
+                guard let topology = context.topology, envelope.header.epoch == topology.epoch,
+                    topology.isOwner(owner, of: partition), !topology.isJoint(partition)
+                else {
+                    broadcast(key, cause: version)
+                    continue
+                }
+                let needed = topology.repliesNeeded(at: .quorum, for: partition)
+                if reports.add(key, version, isRemoval: false, needed: needed) {
                     broadcast(key, cause: version)
                 }
             case .removed(let key, let version):
@@ -266,7 +277,10 @@ extension KeyTracker {
     }
 
     /// Registers the keys of the partitions whose owners have changed again.
-    mutating func adoptTopology(changing partitions: PartitionSet) { owners.forget(partitions) }
+    mutating func adoptTopology(changing partitions: PartitionSet) {
+        owners.forget(partitions)
+        reports.forgetCounts()
+    }
 
     /// Removes a key from the table and notifies its clients.
     ///

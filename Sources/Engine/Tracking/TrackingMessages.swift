@@ -142,7 +142,7 @@ struct InvalidateMessage: DecodablePeerMessage, Equatable {
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.tracker.handle(self, from: envelope.sender, node.context)
+        node.tracker.handle(self, envelope, node.context)
     }
 }
 
