@@ -169,6 +169,9 @@ struct ClientTrackingTests {
         #expect(
             target.proceed()
                 == "*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n*1\r\n$1\r\nk\r\n")
+        // The null is in the receiver's protocol. Valkey 9.1.0 uses that of the tracking client.
+        cluster.runElsewhere("FLUSHALL")
+        #expect(target.proceed().hasSuffix("__redis__:invalidate\r\n$-1\r\n"))
         test.node.handle(.sessionClosed(4), at: test.now)
         #expect(cluster.client.proceed() == ">2\r\n$21\r\ntracking-redir-broken\r\n:4\r\n")
         #expect(cluster.send("CLIENT TRACKINGINFO").contains("broken_redirect"))
