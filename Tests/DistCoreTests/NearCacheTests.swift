@@ -45,13 +45,13 @@ private struct Fixture {
     mutating func hits(_ keys: Key...) -> [Key] { keys.filter { lookup($0) != nil } }
 }
 
-private func version(_ number: UInt64) -> Version {
+private func makeVersion(_ number: UInt64) -> Version {
     Version(clock: HybridTimestamp(rawValue: number), origin: 0)
 }
 
 private func entry(_ number: UInt64, size: Int = 1, expiry: Int64? = nil) -> Entry {
     Entry(
-        value: Array(repeating: 1, count: size), contentType: .bytes, version: version(number),
+        value: Array(repeating: 1, count: size), contentType: .bytes, version: makeVersion(number),
         expiry: expiry.map(WallTime.init(milliseconds:)), mayBeStale: false)
 }
 
@@ -160,10 +160,10 @@ struct NearCacheTests {
     func atLeast() {
         var near = Fixture()
         near.fill("k", entry(2))
-        let request = near.begin("deleted", atLeast: version(2))
+        let request = near.begin("deleted", atLeast: makeVersion(2))
         near.end("deleted", request, .tracked(nil))
         for key in ["k", "deleted"] as [Key] {
-            let isHit = [2, 3].map { near.lookup(key, atLeast: version($0)) != nil }
+            let isHit = [2, 3].map { near.lookup(key, atLeast: makeVersion($0)) != nil }
             #expect(isHit == [true, false])
         }
     }
