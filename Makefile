@@ -122,7 +122,7 @@ jobs-test: release ## check deletion by pattern and import under failures; DOCUM
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/jobs-test.py --documents $(or $(DOCUMENTS),1000000)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/import-test.py --megabytes $(or $(MEGABYTES),1000)
 
-library-test: deps ## build and run a package that depends on a tagged clone of HEAD (5 min)
+library-test: deps ## build and run a package that depends on a tagged clone of HEAD (7 min)
 	SWIFT="$(SWIFT)" Scripts/library-test.py
 
 check: lint test portable-test sim ## run the CI checks: lint, test, portable-test and sim

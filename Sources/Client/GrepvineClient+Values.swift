@@ -79,7 +79,7 @@ extension Client {
         retrying version: GrepvineVersion? = nil, timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
         let key = key.grepvineKey
-        let level = consistency ?? configuration.writeConsistency
+        let level = writeLevel(of: key, consistency)
         let type = contentType ?? Value.grepvineContentType
         return try await write(
             .set(key, value: value.grepvineBytes, type, expiration, level, retrying: version), key,
@@ -103,7 +103,7 @@ extension Client {
         timeout: Duration? = nil
     ) async throws -> GrepvineWriteReceipt {
         let key = key.grepvineKey
-        let level = consistency ?? configuration.writeConsistency
+        let level = writeLevel(of: key, consistency)
         return try await write(.delete(key, level, retrying: version), key, timeout, as: .delete)
     }
 
@@ -199,7 +199,7 @@ extension Client {
     private func setExpiration(
         _ key: Key, _ expiration: Expiration, _ consistency: Consistency?, _ timeout: Duration?
     ) async throws -> WriteReceipt {
-        let level = consistency ?? configuration.writeConsistency
+        let level = writeLevel(of: key, consistency)
         return try await write(
             .expire(key, expiration, level), key, timeout,
             as: expiration == .never ? .persist : .expire)

@@ -46,7 +46,7 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The consistency level of reads that specify none. The default, nil, uses the node's default.
     public var readConsistency: GrepvineConsistency?
     /// The consistency level of writes that specify none. The default, nil, uses the node's
-    /// default.
+    /// default. For keys that the near cache covers, a level below QUORUM is raised to QUORUM.
     public var writeConsistency: GrepvineConsistency?
     /// The time limit for calls that specify none, including topology discovery, connecting and all
     /// retries. Defaults to 5 seconds.
@@ -76,7 +76,7 @@ public struct GrepvineClientConfiguration: Sendable {
     /// least 1; defaults to 1,024.
     public var maxInFlight = 1024
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
-    /// MiB, fits a 16 MiB value and its key.
+    /// MiB, fits a 16 MiB value and its key. A near cache needs at least 2 MiB.
     public var maxFrame = 17 << 20
     /// The settings of the near cache, which answers repeated reads from the memory of the process.
     /// The default, nil, turns it off.
@@ -138,6 +138,9 @@ extension ClientConfiguration {
         if minBackoff <= .zero || maxBackoff < minBackoff {
             return "minBackoff is \(minBackoff), it must be positive and at most"
                 + " maxBackoff (\(maxBackoff))"
+        }
+        if nearCache != nil, maxFrame < 2 << 20 {
+            return "maxFrame is \(maxFrame), the minimum with a near cache is \(2 << 20)"
         }
         return nearCache?.validationError
     }

@@ -247,6 +247,42 @@ struct NearCacheTests {
         }
     }
 
+    @Test(
+        "a covered key is written to a quorum, unless the call names a level",
+        arguments: [(Consistency.one, Consistency.quorum), (.localQuorum, .quorum), (.all, .all)])
+    func writeLevel(configured: Consistency, expected: Consistency) async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        cluster.onData { _ in .reply(.written(FakeCluster.receipt)) }
+        var configuration = Self.configuration(cluster.seeds, prefixes: ["k"])
+        configuration.routing = .proxy(cluster.seeds[0])
+        configuration.writeConsistency = configured
+        try await withClient(configuration) { client in
+            try await client.set("k", [1])
+            try await client.set(["k": [UInt8(1)]]).throwIfFailed()
+            try await client.persist("k")
+            try await client.delete("k")
+            try await client.delete(["k"]).throwIfFailed()
+            try await client.delete("other")
+            try await client.delete("k", consistency: .one)
+        }
+        let set = Request.set("k", value: [1], .bytes, .never, expected)
+        let delete = Request.delete("k", expected)
+        #expect(
+            cluster.nodes[0].dataRequests == [
+                set, set, .expire("k", .never, expected), delete, delete,
+                .delete("other", configured), .delete("k", .one),
+            ])
+    }
+
+    @Test("a maxFrame that cannot hold a batch of invalidations is refused")
+    func smallFrames() {
+        var configuration = Self.configuration([FakeCluster.deadAddress()])
+        configuration.maxFrame = 1 << 20
+        let failure = #expect(throws: Failure.self) { try Client(configuration).start() }
+        #expect(failure?.code == .badConfiguration)
+    }
+
     @Test("settings out of range are refused")
     func validation() {
         for settings in [

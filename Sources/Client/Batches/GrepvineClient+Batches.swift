@@ -72,10 +72,10 @@ extension Client {
         contentType: GrepvineContentType? = nil, expiration: GrepvineExpiration = .never,
         consistency: GrepvineConsistency? = nil, timeout: Duration? = nil
     ) async throws -> GrepvineBatchResult {
-        let level = consistency ?? configuration.writeConsistency
         let type = contentType ?? Value.grepvineContentType
         let requests = values.map { name, value in
             let key = name.grepvineKey
+            let level = writeLevel(of: key, consistency)
             let request = Request.set(key, value: value.grepvineBytes, type, expiration, level)
             return (key: key, request: TypedRequest.receipt(for: request))
         }
@@ -99,9 +99,11 @@ extension Client {
         _ keys: some Sequence<some GrepvineKeyConvertible>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
     ) async throws -> GrepvineBatchResult {
-        let level = consistency ?? configuration.writeConsistency
         let requests = Set(keys.map(\.grepvineKey)).map {
-            (key: $0, request: TypedRequest.receipt(for: .delete($0, level)))
+            (
+                key: $0,
+                request: TypedRequest.receipt(for: .delete($0, writeLevel(of: $0, consistency)))
+            )
         }
         return try await write(requests, timeout, as: .deleteMany)
     }
