@@ -27,7 +27,7 @@ public final class GrepvineClient: Sendable {
     public let configuration: GrepvineClientConfiguration
     let nearCache: SharedNearCache?
     private let lifecycle = ClientLifecycle()
-    /// The client's side of its hooks; nil if the configuration has none.
+    /// The instrumentation; nil if the configuration has no hooks.
     let instruments: ClientInstruments?
 
     var flights: FlightTable { lifecycle.flights }

@@ -400,7 +400,7 @@ public final class GrepvineServer: @unchecked Sendable {
 
     func logEvent(_ event: LogEvent) { log.write(event, at: now.wall) }
 
-    /// Releases the threads, ports and data directory, and answers those who wait for the node.
+    /// Releases the threads, ports and data directory, and resumes the waiting callers.
     func close() {
         stopDeadline = now.instant
         hostRequests.close()

@@ -76,7 +76,7 @@ public final class GrepvineTestCluster: Sendable {
         return number
     }
 
-    /// Has a node hand its partitions to the others and leave, and waits until it has stopped.
+    /// Moves a node's partitions to the others, removes the node, and waits until it has stopped.
     ///
     /// - Parameter number: The node to remove.
     /// - Throws: `badRequest` for an unknown number, or any error of `GrepvineServer.leave` or

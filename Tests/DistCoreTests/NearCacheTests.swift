@@ -41,7 +41,7 @@ private struct Fixture {
         return cache.lookup(bytes.span.bytes, hash: hash, atLeast: atLeast, at: instant)
     }
 
-    /// Those of the keys that hit.
+    /// Returns the keys that hit.
     mutating func hits(_ keys: Key...) -> [Key] { keys.filter { lookup($0) != nil } }
 }
 

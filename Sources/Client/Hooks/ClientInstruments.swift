@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Synchronization
 
-/// The client's side of its hooks. It queues log events and measurements for the reporter thread,
+/// A client's instrumentation. It queues log events and measurements for the reporter thread,
 /// so that the event loop never runs the application's code (design decision 0100).
 ///
 /// A client without hooks has no instance. Any thread may call any method.

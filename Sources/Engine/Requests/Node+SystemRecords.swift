@@ -7,8 +7,8 @@ extension Node {
     /// The bytes of the memory limit for each record that a node may hold; none can be evicted.
     private static let memoryPerSystemRecord = 2048
 
-    /// The most expiring records. They are spread evenly, so this node's count stands for that of
-    /// the owners.
+    /// The limit on expiring system records. They are spread evenly, so this node's count stands
+    /// for that of the owners.
     private var systemRecordLimit: Int {
         (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
     }

@@ -51,7 +51,7 @@ extension Node {
     package var trackedKeyCount: Int { tracker.table.count }
 
     /// Turns CLIENT TRACKING on for a Redis connection, or changes its options. The connection must
-    /// then read the keys that it caches with `Request.trackedGet`, which it gets `.entry` for.
+    /// then read the keys that it caches with `Request.trackedGet`; the response is `.entry`.
     package mutating func startTracking(_ session: UInt64, _ options: TrackingOptions) {
         tracker.open(session, options, &context)
         dispatchEvents()

@@ -77,7 +77,7 @@ extension RedisConnection {
     }
 
     /// Invalidates all keys if the connection's rights have changed, so that it neither keeps nor
-    /// hears about keys that it may no longer read.
+    /// receives the names of keys that it may no longer read.
     func revalidateTracking(node: inout Node) {
         guard state.tracking?.adoptRights(of: caller) == true, let options = state.tracking?.options
         else { return }

@@ -84,7 +84,7 @@ extension Server {
     /// Whether the node has stopped and is not a member of a cluster.
     package var hasLeftCluster: Bool { lifecycle.hasLeft }
 
-    /// Has `work` run exactly once on the node's thread, at the latest while the node stops.
+    /// Queues `work`, which runs exactly once on the node's thread, at the latest during shutdown.
     func post(_ work: @escaping @Sendable (Server) -> Void) throws(Failure) {
         guard !hostRequests.post(work) else { return }
         if hostRequests.hasClosed { throw .nodeStopped }

@@ -98,7 +98,7 @@ extension Server {
     }
 }
 
-/// A client's way to a server. It does not keep a stopped server and its data in memory.
+/// A client's weak reference to a server, so that a stopped server and its data can be freed.
 private struct InProcessAccess: InProcessNode {
     private static let lastID = Atomic<UInt64>(0)
 
