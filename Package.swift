@@ -41,10 +41,10 @@ func library(
 /// them would take three times as long.
 let unoptimised = common + [.unsafeFlags(["-Onone"])]
 
-func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
         name: "\(name)Tests", dependencies: dependencies, path: "Tests/\(name)Tests",
-        swiftSettings: unoptimised)
+        exclude: exclude, swiftSettings: unoptimised)
 }
 
 /// What all that belongs to a node stands on.
@@ -172,7 +172,7 @@ let package = Package(
             [
                 "grepvine-sim", "GrepvineSimulation", "GrepvineDistCore", "GrepvineGossip",
                 "GrepvineEngine", "GrepvineStorage", "GrepvineDataTypes",
-            ]),
+            ], exclude: ["seeds.txt"]),
         tests(
             "Cluster",
             ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
