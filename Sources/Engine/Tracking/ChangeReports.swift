@@ -54,7 +54,7 @@ struct ChangeReports {
             .sorted { ($0.version, $0.key) < ($1.version, $1.key) }
     }
 
-    /// Starts counting anew, because the owners may have changed.
+    /// Discards the counts, because the owners may have changed.
     mutating func forgetCounts() { (olderCounts, counts, bytes, age) = ([:], [:], 0, 0) }
 
     private mutating func forgetOlderCounts() {
