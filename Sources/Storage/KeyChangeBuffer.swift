@@ -57,7 +57,7 @@ package struct KeyChangeBuffer {
     private static let maxChanges = 10_000
     private static let maxKeyBytes = 8 << 20
 
-    /// Whether anything is recorded. The store checks only this flag while nobody listens.
+    /// Whether changes are recorded. Without listeners, a write checks only this flag.
     private(set) var isActive = false
     /// Whether `take` has anything to return.
     package private(set) var hasBatch = false

@@ -93,6 +93,7 @@ struct BatchTests {
         let replies = Task {
             for index in keys.indices {
                 let requests = await node.data(index + 1)
+                // The delay simulates a slow node, so that the batch outlasts its timeout.
                 try await Task.sleep(for: .milliseconds(20))
                 node.reply(requests[index], .written(FakeCluster.receipt))
             }

@@ -74,6 +74,8 @@ extension ClusterTests {
             cluster.pause(0)
             try await eventually("the node has stopped") { try cluster.process(0).isStopped }
             let call = Task { try await client.get("doc/2") }
+            // A stopped node cannot report the request's arrival. The delay only makes it likely
+            // that the request was sent; the expectations hold in both cases.
             try await Task.sleep(for: .milliseconds(20))
             call.cancel()
             await #expect(throws: CancellationError.self) { try await call.value }

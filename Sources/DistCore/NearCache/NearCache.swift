@@ -127,8 +127,8 @@ package struct NearCache: Sendable {
         table.insert(item)
     }
 
-    /// Handles the end of any call of the client, before its caller learns of it. A write drops
-    /// what it may have changed, whatever its outcome, and a read drops what it has found outdated.
+    /// Handles the completion of a call, before its caller resumes. A write drops its keys even if
+    /// it failed. A read drops its key if the result shows that the cached entry is outdated.
     ///
     /// - Parameter response: Nil if the call failed.
     package mutating func complete(_ effect: NearCacheEffect, response: Response?) {
