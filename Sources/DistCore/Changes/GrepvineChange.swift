@@ -1,0 +1,59 @@
+/// A new state of a key, as the change feed delivers it.
+public struct GrepvineChange: Hashable, Sendable {
+    /// The operation that produced the state.
+    public enum Kind: String, Hashable, Sendable, CaseIterable {
+        /// The key was written, or its expiry time was changed.
+        case set
+        /// The key was deleted. A query without `includesExpiries` also gets this kind for a write
+        /// that had expired before it was read from the feed.
+        case delete
+        /// The value expired. The version is that of the value.
+        case expire
+    }
+
+    /// The key that changed.
+    public var key: GrepvineKey
+    /// The version of the write or the delete.
+    public var version: GrepvineVersion
+    /// The operation that produced the state.
+    public var kind: Kind
+    /// The content type of the new value; nil unless the kind is `set`.
+    public var contentType: GrepvineContentType?
+    /// The time at which the new value expires; nil if it does not.
+    public var expiry: GrepvineTime?
+    /// The new value, if the query has `includesValues`. It is nil for a Redis collection, and for
+    /// a value that was evicted before it was read from the feed.
+    public var value: [UInt8]?
+
+    package init(
+        key: GrepvineKey, version: GrepvineVersion, kind: Kind,
+        contentType: GrepvineContentType? = nil, expiry: GrepvineTime? = nil, value: [UInt8]? = nil
+    ) {
+        (self.key, self.version, self.kind) = (key, version, kind)
+        (self.contentType, self.expiry, self.value) = (contentType, expiry, value)
+    }
+}
+
+/// A notice that changes may have been left out of a feed. The feed continues after it. A reader
+/// that keeps a copy of the keys must discard the copy and start again from the existing keys.
+public struct GrepvineGap: Hashable, Sendable {
+    /// The cause of a gap.
+    public enum Reason: String, Hashable, Sendable, CaseIterable {
+        /// The owners discarded changes that the reader had not read yet, because it was too slow
+        /// or stayed away for too long.
+        case trimmed
+        /// The owners lost their history, because they restarted or left the cluster.
+        case lost
+        /// The search of the existing keys was incomplete, or a document could not be searched.
+        case unsearched
+    }
+
+    /// The cause of the gap.
+    public var reason: Reason
+    /// The number of partitions, out of 1,024, whose changes may be missing.
+    public var partitions: Int
+
+    package init(reason: Reason, partitions: Int) {
+        (self.reason, self.partitions) = (reason, partitions)
+    }
+}
