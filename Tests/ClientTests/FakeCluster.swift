@@ -66,7 +66,7 @@ struct FakeCluster {
         case .settings: .settings([SettingReport(name: "name", value: name, origin: "default")])
         case .ingest: .ingested(IngestResult())
         case .trackedGet, .invalidations, .job, .grep, .grepNext, .grepCancel, .explain, .keyring,
-            .repair, .chaos, .health,
+            .repair, .chaos, .health, .changes, .changesNext, .changesCancel, .statistics,
             .atomic, .flush, .topologyChange, .topologyReport, .stopCheck, .access, .systemRecord:
             .failure(Failure(.badRequest, "not here"))
         }

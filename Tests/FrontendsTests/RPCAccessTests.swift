@@ -26,6 +26,10 @@ struct RPCAccessTests {
         case .grep: .grep(GrepQuery("needle"))
         case .grepNext: .grepNext(stream: 1)
         case .grepCancel: .grepCancel(stream: 1)
+        case .changes: .changes(ChangeQuery())
+        case .changesNext: .changesNext(stream: .max)
+        case .changesCancel: .changesCancel(stream: .max)
+        case .statistics: .statistics(StatisticsQuery(prefix: []))
         case .topology: .topology
         case .members: .members
         case .explain: .explain(key)
@@ -67,6 +71,7 @@ struct RPCAccessTests {
         #expect(
             Set(allowed) == [
                 .invalidations, .topology, .members, .grep, .grepNext, .grepCancel, .job, .ingest,
+                .changes, .changesNext, .changesCancel, .statistics,
             ])
         #expect(try node.text(of: "other/a") == "needle theirs")
         for opcode in [Request.Opcode.atomic, .set, .get, .explain, .expire, .delete] {

@@ -28,6 +28,16 @@ package enum Request: Hashable, Sendable {
     case grepNext(stream: UInt64)
     /// Cancels a grep on all nodes.
     case grepCancel(stream: UInt64)
+    /// Opens a stream of changes, which belongs to the connection. The response is the first batch,
+    /// which is sent as soon as the start of the stream is fixed.
+    indirect case changes(ChangeQuery)
+    /// Waits for the next batch of a stream of changes. The response comes when there are events,
+    /// when the stream first catches up or its missing partitions change, or else after a second.
+    case changesNext(stream: UInt64)
+    /// Closes a stream of changes.
+    case changesCancel(stream: UInt64)
+    /// Counts the keys with a prefix in the whole cluster.
+    indirect case statistics(StatisticsQuery)
     case topology
     case members
     case explain(Key)
@@ -61,13 +71,14 @@ package enum Request: Hashable, Sendable {
 }
 
 extension Request {
-    /// Whether the request is safe to retry after a lost response. `grepNext` and `grepCancel` are
-    /// valid only on the connection that opened the stream.
+    /// Whether the request is safe to retry after a lost response. The requests that name a stream
+    /// are valid only on the connection that opened it.
     package var isRead: Bool {
         switch self {
         case .set, .delete, .expire, .flush, .keyring(.change), .topologyChange: false
         case .job(let request): request.isRepeatable
         case .trackedGet, .invalidations: true
+        case .changes, .changesNext, .changesCancel, .statistics: true
         case .ingest: false
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
@@ -105,6 +116,8 @@ package enum Response: Hashable, Sendable {
     /// absent.
     case atomic(CommandReply, Version)
     indirect case hits(GrepBatch)
+    indirect case changes(ChangeBatch)
+    indirect case statistics(PrefixStatistics)
     indirect case topology(Topology)
     case members([MemberStatus])
     indirect case explanation(KeyPlacement)

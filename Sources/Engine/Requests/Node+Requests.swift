@@ -9,7 +9,7 @@ extension Node {
         _ request: Request, _ id: RequestID, deadline: Duration?, isHeld: Bool = false
     ) {
         switch request {
-        case .grepNext, .grepCancel, .invalidations: break
+        case .grepNext, .grepCancel, .changesNext, .changesCancel, .invalidations: break
         default: if id.session != RequestID.jobSession { context.metrics.requests += 1 }
         }
         var end = context.operationDeadline
@@ -176,6 +176,8 @@ extension Node {
         case .ingest(let batch): begin(batch, id, deadline: deadline)
         case .grepNext(let stream): greps.next(stream, id, &context, replica)
         case .grepCancel(let stream): greps.cancel(stream, id, &context)
+        case .changes, .changesNext, .changesCancel:
+            context.reply(.failure(Failure(.badRequest, "this node has no change feed")), to: id)
         case .topology:
             context.reply(
                 context.topology.map(Response.topology) ?? .failure(notReadyFailure), to: id)
@@ -185,6 +187,8 @@ extension Node {
         case .access, .job:
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
         case .systemRecord(let request): start(request, id, deadline: deadline)
+        case .statistics:
+            context.reply(.failure(Failure(.badRequest, "this node has no statistics")), to: id)
         case .members: context.reply(.members(members()), to: id)
         case .explain(let key): context.reply(keyPlacement(of: key), to: id)
         case .flush:

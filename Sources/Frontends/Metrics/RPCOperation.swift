@@ -5,6 +5,7 @@ import GrepvineTransport
 package enum RPCOperation: Int, CaseIterable {
     case get, set, delete, expire, atomic, trackedGet, invalidations, flush
     case grep, grepNext, grepCancel, ingest, job, systemRecord
+    case changes, changesNext, changesCancel, statistics
     case topology, members, explain, settings, keyring, repair, chaos, health
     case topologyChange, topologyReport, stopCheck, access
     /// Replica requests of a client that coordinates its own quorums.
@@ -12,8 +13,13 @@ package enum RPCOperation: Int, CaseIterable {
 
     package var name: String { "\(self)" }
 
-    /// False for the long poll of a near cache, and for the batches of a grep's stream.
-    var isTimed: Bool { self != .invalidations && self != .grep && self != .grepNext }
+    /// False for the long poll of a near cache, and for the batches of a stream.
+    var isTimed: Bool {
+        switch self {
+        case .invalidations, .grep, .grepNext, .changes, .changesNext: false
+        default: true
+        }
+    }
 
     init(_ request: borrowing Request) {
         switch request {
@@ -28,6 +34,10 @@ package enum RPCOperation: Int, CaseIterable {
         case .grep: self = .grep
         case .grepNext: self = .grepNext
         case .grepCancel: self = .grepCancel
+        case .changes: self = .changes
+        case .changesNext: self = .changesNext
+        case .changesCancel: self = .changesCancel
+        case .statistics: self = .statistics
         case .ingest: self = .ingest
         case .job: self = .job
         case .systemRecord: self = .systemRecord

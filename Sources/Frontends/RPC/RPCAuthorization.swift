@@ -6,8 +6,8 @@ import GrepvineTransport
 struct RPCAuthorization {
     var caller: Caller
     var login = ResumableLogin()
-    /// Whether the connection may have grep streams, which keep the scope that they began with.
-    private var hasStartedGrep = false
+    /// Whether the connection may have streams, which keep the scope that they began with.
+    private var hasOpenedStream = false
 
     init(_ origin: ConnectionOrigin, session: UInt64) {
         caller = Caller(origin: origin, session: session)
@@ -48,7 +48,14 @@ struct RPCAuthorization {
         if case .grep(var query) = request {
             query.restriction = caller.grepRestriction
             request = .grep(query)
-            hasStartedGrep = true
+            hasOpenedStream = true
+        } else if case .changes(var query) = request {
+            query.restrict(to: caller)
+            request = .changes(query)
+            hasOpenedStream = true
+        } else if case .statistics(var query) = request {
+            query.restriction = caller.grepRestriction
+            request = .statistics(query)
         } else if case .ingest(var batch) = request {
             batch.scope = caller.ingestScope
             request = .ingest(batch)
@@ -76,7 +83,8 @@ struct RPCAuthorization {
         }
         var (timestamp, isRepeated) = (HybridTimestamp(rawValue: clock), false)
         switch request {
-        case .grepNext, .grepCancel, .invalidations: isRepeated = true
+        case .grepNext, .grepCancel, .changesNext, .changesCancel, .invalidations:
+            isRepeated = true
         case .set(_, _, _, _, _, let version?), .delete(_, _, let version?):
             timestamp = max(timestamp, version.clock)
         default: break
@@ -119,7 +127,15 @@ struct RPCAuthorization {
         if selectors != caller.permissions.selectors {
             node.invalidateTrackedKeys(of: caller.session)
         }
-        return !hasStartedGrep || scope == caller.permissions.scope(for: .grep)
+        return !hasOpenedStream || scope == caller.permissions.scope(for: .grep)
+    }
+}
+
+extension ChangeQuery {
+    /// Limits the stream, and the grep that it follows, to the keys that the caller may search.
+    mutating func restrict(to caller: Caller) {
+        restriction = caller.grepRestriction
+        grep?.restriction = caller.grepRestriction
     }
 }
 

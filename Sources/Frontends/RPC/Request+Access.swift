@@ -19,6 +19,8 @@ extension Request {
         case .ingest: Operation(.set)
         case .flush: Operation(.flushAll, onAllKeys: .write)
         case .grep, .grepNext, .grepCancel: Operation(.grep)
+        // The node limits these to the keys that the caller may search.
+        case .changes, .changesNext, .changesCancel, .statistics: Operation(.grep)
         case .topology: Operation(.clusterSlots)
         case .members: Operation(CommandRule("cluster|nodes", .slow))
         case .explain(let key): Operation(CommandRule("cluster|keyslot", .slow), key, .read)
@@ -42,6 +44,7 @@ extension Request {
         case .flush: "flush all keys"
         case .ingest: nil
         case .trackedGet, .invalidations: nil
+        case .changes, .changesNext, .changesCancel, .statistics: nil
         case .topologyChange(.join): "admit the waiting nodes"
         case .topologyChange(.leave(let names)): "leave: " + names.joined(separator: " ")
         case .topologyChange(.remove(let names, let force)):

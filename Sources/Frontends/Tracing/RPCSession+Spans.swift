@@ -36,6 +36,8 @@ extension Request {
         case .flush: "FLUSHALL"
         case .grep: "GREP"
         case .grepNext: hasParent ? "GREP NEXT" : nil
+        case .changes: "CHANGES"
+        case .statistics: "STATS"
         case .ingest: "INGEST"
         // The client chooses the name, so only known ones are recorded.
         case .atomic(_, let command):

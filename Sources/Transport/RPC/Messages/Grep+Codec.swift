@@ -57,7 +57,7 @@ extension MsgpackWriter {
         if let summary = batch.summary { write(summary) } else { writeNil() }
     }
 
-    private mutating func write(_ hits: HitList) {
+    mutating func write(_ hits: HitList) {
         writeArray(count: hits.count)
         hits.bytes.withUnsafeBytes { bytes in
             for hit in hits.entries {
@@ -72,10 +72,14 @@ extension MsgpackWriter {
         }
     }
 
+    mutating func write(_ reasons: Set<GrepSummary.IncompleteReason>) {
+        write(UInt64(reasons.reduce(0) { $0 | 1 << $1.rawValue }))
+    }
+
     package mutating func write(_ summary: GrepSummary) {
         writeArray(count: 7)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
-        write(UInt64(summary.reasons.reduce(0) { $0 | 1 << $1.rawValue }))
+        write(summary.reasons)
         write(summary.limitReached)
         write(summary.documentsSearched)
         write(summary.bytesSearched)
@@ -108,10 +112,7 @@ extension MsgpackReader {
         query.binary = binary
         query.contextBefore = try readCount()
         query.contextAfter = try readCount()
-        query.keyPrefix = try readBytes()
-        guard query.keyPrefix.count <= Key.maxLength else {
-            throw .invalid("a key prefix of at most \(Key.maxLength) bytes")
-        }
+        query.keyPrefix = try readKeyPrefix()
         query.limit = try readOptionalCount()
         query.limitPerDocument = try readOptionalCount()
         query.filter = try readDocumentFilter()
@@ -125,6 +126,22 @@ extension MsgpackReader {
         query.consistency = try readBool() ? .quorum : .one
         if try !readNilIfPresent() { query.partitions = PartitionSet(try readPartitions()) }
         return query
+    }
+
+    mutating func readKeyPrefix() throws(MsgpackError) -> [UInt8] {
+        let prefix = try readBytes()
+        guard prefix.count <= Key.maxLength else {
+            throw .invalid("a key prefix of at most \(Key.maxLength) bytes")
+        }
+        return prefix
+    }
+
+    mutating func readPartitionCount() throws(MsgpackError) -> Int {
+        let count = try readCount()
+        guard count <= Partition.count else {
+            throw .invalid("at most \(Partition.count) partitions")
+        }
+        return count
     }
 
     private mutating func readSeen() throws(MsgpackError) -> [GrepQuery.KeyVersion] {
@@ -174,7 +191,7 @@ extension MsgpackReader {
         return GrepBatch(stream: stream, hits: hits, summary: summary)
     }
 
-    private mutating func readHit(into hits: inout HitList) throws(MsgpackError) {
+    mutating func readHit(into hits: inout HitList) throws(MsgpackError) {
         try enterArray(6)
         let key = try readSlice()
         guard (1...Key.maxLength).contains(key.count) else {
@@ -206,7 +223,7 @@ extension MsgpackReader {
 
     /// Reads the bit set of reasons why a grep result is incomplete. Unknown bits are rejected,
     /// because ignoring them would make the result look more complete than it is.
-    private mutating func readReasons() throws(MsgpackError) -> Set<GrepSummary.IncompleteReason> {
+    mutating func readReasons() throws(MsgpackError) -> Set<GrepSummary.IncompleteReason> {
         let bits = try readUInt8()
         let reasons = GrepSummary.IncompleteReason.allCases
         guard bits < 1 << reasons.count else {

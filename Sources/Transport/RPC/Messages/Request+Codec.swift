@@ -30,6 +30,10 @@ extension Request {
         case job = 23
         case trackedGet = 24
         case invalidations = 25
+        case changes = 26
+        case changesNext = 27
+        case changesCancel = 28
+        case statistics = 29
 
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
@@ -38,6 +42,7 @@ extension Request {
             case .set: 7
             case .trackedGet: 3
             case .invalidations: 2
+            case .changes, .changesNext, .changesCancel, .statistics: 2
             case .ingest: 2
             case .atomic: 3
             case .job: 2
@@ -88,6 +93,14 @@ extension Request {
             writer.write(query)
         case .grepNext(let stream): writer.begin(.grepNext, stream)
         case .grepCancel(let stream): writer.begin(.grepCancel, stream)
+        case .changes(let query):
+            writer.begin(.changes)
+            writer.write(query)
+        case .changesNext(let stream): writer.begin(.changesNext, stream)
+        case .changesCancel(let stream): writer.begin(.changesCancel, stream)
+        case .statistics(let query):
+            writer.begin(.statistics)
+            writer.write(binary: query.prefix)
         case .explain(let key):
             writer.begin(.explain)
             writer.write(key)
@@ -168,6 +181,10 @@ extension Request {
         case .grep: self = .grep(try reader.readGrepQuery())
         case .grepNext: self = .grepNext(stream: try reader.readUInt())
         case .grepCancel: self = .grepCancel(stream: try reader.readUInt())
+        case .changes: self = .changes(try reader.readChangeQuery())
+        case .changesNext: self = .changesNext(stream: try reader.readUInt())
+        case .changesCancel: self = .changesCancel(stream: try reader.readUInt())
+        case .statistics: self = .statistics(StatisticsQuery(prefix: try reader.readKeyPrefix()))
         case .topology: self = .topology
         case .members: self = .members
         case .explain: self = .explain(try reader.readKey())

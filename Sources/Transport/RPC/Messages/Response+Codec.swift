@@ -24,6 +24,8 @@ extension Response {
         case job = 18
         case tracked = 19
         case invalidations = 20
+        case changes = 21
+        case statistics = 22
     }
 
     package func encoded() -> [UInt8] {
@@ -56,6 +58,12 @@ extension Response {
         case .hits(let batch):
             writer.begin(.hits)
             writer.write(batch)
+        case .changes(let batch):
+            writer.begin(.changes)
+            writer.write(batch)
+        case .statistics(let statistics):
+            writer.begin(.statistics)
+            writer.write(statistics)
         case .topology(let topology):
             writer.begin(.topology)
             writer.write(topology)
@@ -125,6 +133,8 @@ extension Response {
             try reader.enterArray(2)
             self = .atomic(try reader.readCommandReply(), try reader.readVersion())
         case .hits: self = .hits(try reader.readGrepBatch())
+        case .changes: self = .changes(try reader.readChangeBatch())
+        case .statistics: self = .statistics(try reader.readPrefixStatistics())
         case .topology: self = .topology(try reader.readTopology())
         case .members:
             self = .members(

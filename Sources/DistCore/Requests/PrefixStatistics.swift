@@ -1,0 +1,49 @@
+/// The keys that a request for statistics counts.
+package struct StatisticsQuery: Hashable, Sendable {
+    package var prefix: [UInt8]
+    /// The limits of the user who sent the query; nil if there are none.
+    package var restriction: GrepRestriction?
+
+    package init(prefix: [UInt8]) { self.prefix = prefix }
+}
+
+/// The number and size of the live keys with a prefix. Each key is counted on one replica.
+package struct PrefixStatistics: Hashable, Sendable {
+    /// The sums over a group of keys. They saturate instead of overflowing.
+    package struct Totals: Hashable, Sendable {
+        package var keys: UInt64
+        /// The number of keys that have an expiry time.
+        package var expiringKeys: UInt64
+        /// The lengths of the keys and of their stored values.
+        package var bytes: UInt64
+
+        package init(keys: UInt64 = 0, expiringKeys: UInt64 = 0, bytes: UInt64 = 0) {
+            (self.keys, self.expiringKeys, self.bytes) = (keys, expiringKeys, bytes)
+        }
+
+        package mutating func add(_ other: Totals) {
+            keys += min(other.keys, .max - keys)
+            expiringKeys += min(other.expiringKeys, .max - expiringKeys)
+            bytes += min(other.bytes, .max - bytes)
+        }
+    }
+
+    /// The totals of each content type that occurs, without distinction of chunked collections.
+    package var types: [ContentType: Totals] = [:]
+    /// The number of partitions, out of 1,024, whose keys were not counted.
+    package var missingPartitions = 0
+    /// The reasons that the totals are incomplete; empty if they are complete.
+    package var reasons: Set<GrepSummary.IncompleteReason> = []
+
+    package init() {}
+
+    package var isComplete: Bool { missingPartitions == 0 && reasons.isEmpty }
+
+    /// The totals over all content types.
+    package var total: Totals { types.values.reduce(into: Totals()) { $0.add($1) } }
+
+    /// Adds the totals of other keys.
+    package mutating func add(_ others: [ContentType: Totals]) {
+        for (type, totals) in others { types[type, default: Totals()].add(totals) }
+    }
+}

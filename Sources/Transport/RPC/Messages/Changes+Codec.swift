@@ -1,0 +1,160 @@
+package import GrepvineDistCore
+
+/// The wire code of each `ChangeEvent` case.
+private enum EventTag: UInt8 {
+    case change = 1
+    case hit = 2
+    case flush = 3
+    case gap = 4
+    case endOfExisting = 5
+}
+
+extension MsgpackWriter {
+    /// Writes a query without its restriction, which only a front end may set.
+    package mutating func write(_ query: ChangeQuery) {
+        writeArray(count: 8)
+        write(query.start == .existing)
+        if case .cursor(let cursor) = query.start { write(cursor) } else { writeNil() }
+        write(binary: query.prefix)
+        write(query.includesValues)
+        write(query.includesExpiries)
+        if let grep = query.grep { write(grep) } else { writeNil() }
+        write(count: query.maxBatchEvents)
+        write(count: query.maxBatchBytes)
+    }
+
+    package mutating func write(_ batch: ChangeBatch) {
+        writeArray(count: 5)
+        write(batch.stream)
+        writeArray(count: batch.events.count)
+        for event in batch.events { write(event) }
+        if let cursor = batch.cursor { write(cursor) } else { writeNil() }
+        write(batch.isCaughtUp)
+        write(count: batch.missingPartitions)
+    }
+
+    private mutating func write(_ event: ChangeEvent) {
+        switch event {
+        case .change(let change):
+            begin(.change)
+            write(change)
+        case .hit(let hit):
+            begin(.hit)
+            write(HitList([hit]))
+        case .flush(let version):
+            begin(.flush)
+            write(version)
+        case .gap(let gap):
+            begin(.gap)
+            writeArray(count: 2)
+            write(gap.reason.rawValue)
+            write(count: gap.partitions)
+        case .endOfExisting:
+            begin(.endOfExisting)
+            writeNil()
+        }
+    }
+
+    private mutating func write(_ change: GrepvineChange) {
+        writeArray(count: 6)
+        write(change.key)
+        write(change.version)
+        write(UInt64(change.kind.wireCode))
+        write(optional: change.contentType.map { Int($0.rawValue) })
+        write(change.expiry)
+        if let value = change.value { write(binary: value) } else { writeNil() }
+    }
+
+    private mutating func begin(_ tag: EventTag) {
+        writeArray(count: 2)
+        write(UInt64(tag.rawValue))
+    }
+}
+
+extension MsgpackReader {
+    package mutating func readChangeQuery() throws(MsgpackError) -> ChangeQuery {
+        try enterArray(8)
+        var query = ChangeQuery()
+        let includesExisting = try readBool()
+        if try readNilIfPresent() {
+            query.start = includesExisting ? .existing : .now
+        } else {
+            guard !includesExisting else { throw .invalid("either a cursor or existing keys") }
+            query.start = .cursor(try readString())
+        }
+        query.prefix = try readKeyPrefix()
+        query.includesValues = try readBool()
+        query.includesExpiries = try readBool()
+        if try !readNilIfPresent() { query.grep = try readGrepQuery() }
+        query.maxBatchEvents = try readCount()
+        query.maxBatchBytes = try readCount()
+        guard query.maxBatchEvents > 0, query.maxBatchBytes > 0 else {
+            throw .invalid("positive limits for a batch")
+        }
+        return query
+    }
+
+    package mutating func readChangeBatch() throws(MsgpackError) -> ChangeBatch {
+        try enterArray(5)
+        return ChangeBatch(
+            stream: try readUInt(),
+            events: try readList { (reader) throws(MsgpackError) in try reader.readChangeEvent() },
+            cursor: try readNilIfPresent() ? nil : try readString(), isCaughtUp: try readBool(),
+            missingPartitions: try readPartitionCount())
+    }
+
+    private mutating func readChangeEvent() throws(MsgpackError) -> ChangeEvent {
+        try enterArray(2)
+        switch EventTag(rawValue: try readUInt8()) {
+        case .change: return .change(try readChange())
+        case .hit:
+            var hits = HitList()
+            try enterArray(1)
+            try readHit(into: &hits)
+            return .hit(hits[0])
+        case .flush: return .flush(try readVersion())
+        case .gap:
+            try enterArray(2)
+            guard let reason = GrepvineGap.Reason(rawValue: try readString()) else {
+                throw .invalid("a known reason for a gap")
+            }
+            return .gap(GrepvineGap(reason: reason, partitions: try readPartitionCount()))
+        case .endOfExisting:
+            guard try readNilIfPresent() else { throw .invalid("nil") }
+            return .endOfExisting
+        // An event that was skipped could be one that invalidates the reader's state.
+        case nil: throw .invalid("a known event of a change feed")
+        }
+    }
+
+    private mutating func readChange() throws(MsgpackError) -> GrepvineChange {
+        try enterArray(6)
+        let (key, version, code) = (try readKey(), try readVersion(), try readUInt8())
+        guard let kind = GrepvineChange.Kind(wireCode: code) else {
+            throw .invalid("a known kind of change")
+        }
+        return GrepvineChange(
+            key: key, version: version, kind: kind,
+            contentType: try readNilIfPresent() ? nil : ContentType(rawValue: try readUInt8()),
+            expiry: try readOptionalTime(), value: try readNilIfPresent() ? nil : try readBytes())
+    }
+}
+
+extension GrepvineChange.Kind {
+    fileprivate var wireCode: UInt8 {
+        switch self {
+        case .set: 0
+        case .delete: 1
+        case .expire: 2
+        }
+    }
+
+    fileprivate init?(wireCode: UInt8) {
+        switch wireCode {
+        case 0: self = .set
+        case 1: self = .delete
+        case 2: self = .expire
+        default: return nil
+        }
+    }
+}

@@ -1,0 +1,36 @@
+package import GrepvineDistCore
+
+extension MsgpackWriter {
+    package mutating func write(_ statistics: PrefixStatistics) {
+        writeArray(count: 3)
+        writeArray(count: statistics.types.count)
+        for (type, totals) in statistics.types.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+            writeArray(count: 4)
+            write(UInt64(type.rawValue))
+            write(totals.keys)
+            write(totals.expiringKeys)
+            write(totals.bytes)
+        }
+        write(count: statistics.missingPartitions)
+        write(statistics.reasons)
+    }
+}
+
+extension MsgpackReader {
+    package mutating func readPrefixStatistics() throws(MsgpackError) -> PrefixStatistics {
+        try enterArray(3)
+        var statistics = PrefixStatistics()
+        var previous = -1
+        for _ in 0..<(try readArrayCount()) {
+            try enterArray(4)
+            let type = try readUInt8()
+            guard Int(type) > previous else { throw .invalid("ascending content types") }
+            previous = Int(type)
+            statistics.types[ContentType(rawValue: type)] = PrefixStatistics.Totals(
+                keys: try readUInt(), expiringKeys: try readUInt(), bytes: try readUInt())
+        }
+        statistics.missingPartitions = try readPartitionCount()
+        statistics.reasons = try readReasons()
+        return statistics
+    }
+}
