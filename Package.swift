@@ -118,7 +118,7 @@ let package = Package(
             dependencies: below + nodeModules
                 + [
                     "GrepvineCommit", "GrepvineClient", "GrepvineScripting", "GrepvineServer",
-                    "CLinux", "CCurl", "CZlib",
+                    "CLinux", "CCurl", "CWebConsole", "CZlib",
                 ],
             path: "Sources/grepvine", swiftSettings: common),
         .executableTarget(
@@ -147,6 +147,8 @@ let package = Package(
             linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
         // Needs only libcurl's headers: the library is loaded at run time (docs/decisions/0108).
         .target(name: "CCurl", path: "Sources/CCurl"),
+        // The C file embeds the folder (docs/decisions/0113).
+        .target(name: "CWebConsole", path: "Sources/CWebConsole", exclude: ["ui"]),
         .systemLibrary(
             name: "CMsgpackLibrary", path: "Sources/CMsgpackLibrary", pkgConfig: msgpackPackage,
             providers: [.brew(["msgpack"])]),

@@ -36,7 +36,7 @@ enum ImportGraph {
         "Commit": [],
         "grepvine": lowerLayers.union(system).union(nodeModules)
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
-            .union(["Foundation", "FoundationEssentials"]),
+            .union(["CWebConsole", "Foundation", "FoundationEssentials"]),
         "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineEngine", "Glibc", "Darwin"]),
     ]
 

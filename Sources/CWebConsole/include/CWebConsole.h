@@ -1,0 +1,16 @@
+// The files of the web console, compiled into the executable (docs/decisions/0113).
+#pragma once
+#include <stddef.h>
+#include <stdint.h>
+
+/// One file of the folder `ui`. Its pointers are valid for the life of the process.
+typedef struct {
+    const char *_Nonnull name;
+    const uint8_t *_Nonnull bytes;
+    size_t size;
+} grepvine_console_file;
+
+size_t grepvine_console_file_count(void);
+
+/// Returns a file. `index` must be less than `grepvine_console_file_count()`.
+grepvine_console_file grepvine_console_file_at(size_t index);
