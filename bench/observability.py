@@ -8,17 +8,19 @@ OLD is a build without histograms. It, this build, and this build with a local t
 by side on one core, and valkey-benchmark, which must be on PATH, runs on another. The result is
 the rate per second of the servers' CPU time, because the client often limits the plain rate.
 
+The speed of a shared machine changes by a tenth within seconds, so all builds get their load at
+the same time. A second cluster of OLD is the control: its cost shows the error of the method.
+
 Two processes of the same build can differ by a percent or two, depending on their memory layout.
 The servers are therefore restarted for each trial, and the confidence interval is over the trials.
 """
 
 import collections
+import concurrent.futures
 import contextlib
-import functools
 import http.server
 import itertools
 import math
-import pathlib
 import shutil
 import statistics
 import subprocess
@@ -28,13 +30,13 @@ import time
 
 sys.dont_write_bytecode = True
 import comparison  # noqa: E402
-from comparison import HOST, Failure, alternate, print_table  # noqa: E402
+from comparison import HOST, Failure, print_table  # noqa: E402
 
 KEYS = 50_000
 LIMIT = 2.0
-# The traced build has load for a third of the time, and its rate limit refills during the rest.
-TRACES_PER_SECOND = 200 // 3
-# `requests` is the size of one round, which takes about a tenth of a second.
+# The traced build has a quarter of a core, so it gets a quarter of the default rate limit.
+TRACES_PER_SECOND = 200 // 4
+# `requests` is the size of one round, which takes each build about a tenth of a CPU second.
 Case = collections.namedtuple("Case", "setup nodes depth requests")
 CASES = [
     Case("one node", 1, 32, 160_000),
@@ -43,8 +45,8 @@ CASES = [
     Case("three nodes", 3, 1, 8000),
 ]
 COMMANDS = {"SET": ["SET", "k__rand_int__", "v" * 64], "GET": ["GET", "k__rand_int__"]}
-# Each cost compares a column with the one before it.
-COSTS = {"histograms": ("new", "old"), "tracing": ("traced", "new")}
+# Each cost compares the first build with the second.
+COSTS = {"control": ("control", "old"), "histograms": ("new", "old"), "tracing": ("traced", "new")}
 # The two-sided 95 % quantiles of Student's t distribution, by degrees of freedom from 1.
 T_QUANTILES = [12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23, 2.20, 2.18, 2.16, 2.14]
 
@@ -78,59 +80,42 @@ def start_sink(stack):
     return f"http://{HOST}:{sink.server_port}"
 
 
-def export_time(cluster):
-    """Returns the CPU time of the threads that export spans, in seconds."""
-    return sum(
-        int((task / "schedstat").read_text().split()[0]) / 1e9 for server in cluster.members
-        for task in pathlib.Path(f"/proc/{server.process.pid}/task").iterdir()
-        if "trace-export" in (task / "comm").read_text())
-
-
-def serving_time(cluster):
-    return sum(comparison.cpu_times(cluster)) - export_time(cluster)
-
-
 def load(cluster, command, depth, requests):
-    """Returns the servers' CPU time without the export of spans, and the commands per second."""
-    cpu = serving_time(cluster)
+    """Runs the commands, and returns the CPU time that the servers used, in seconds."""
+    start = sum(comparison.cpu_times(cluster))
     done = subprocess.run(
         ["valkey-benchmark", "-p", str(cluster.members[0].resp), "-c", "50", "-P", str(depth),
          "-r", str(KEYS), "-n", str(requests), "--csv", *COMMANDS[command]],
-        capture_output=True, text=True, timeout=120)
-    cpu = serving_time(cluster) - cpu
+        capture_output=True, text=True, timeout=300)
     if done.returncode:
         raise Failure(f"{command} failed at depth {depth}: {done.stderr[-300:]}")
-    return cpu, float(done.stdout.splitlines()[-1].split(",")[1].strip('"'))
+    return sum(comparison.cpu_times(cluster)) - start
 
 
 def run_case(clusters, case, command, rounds):
-    """Returns each build's commands per CPU second and per second, for each round."""
-    start = export_time(clusters["traced"])
-    results = alternate(rounds, {
-        name: functools.partial(load, cluster, command, case.depth, case.requests)
-        for name, cluster in clusters.items()})
-    # Spans are exported once a second, mostly during the rounds of the other builds.
-    export = {"traced": (export_time(clusters["traced"]) - start) / rounds}
-    return {
-        name: [(case.requests / (cpu + export.get(name, 0)), rate) for cpu, rate in samples]
-        for name, samples in results.items()}
+    """Loads all clusters at the same time, and returns each one's commands per CPU second."""
+    requests = case.requests * rounds
+    with concurrent.futures.ThreadPoolExecutor(len(clusters)) as pool:
+        times = {
+            name: pool.submit(load, cluster, command, case.depth, requests)
+            for name, cluster in clusters.items()}
+    return {name: requests / cpu.result() for name, cpu in times.items()}
 
 
 def check_instruments(clusters):
     """Fails unless each build did the work whose cost is measured."""
     series = 'request_duration_seconds_count{frontend="redis",operation="get"}'
     for name, cluster in clusters.items():
-        if bool(cluster.members[0].metrics().get(series)) != (name != "old"):
-            raise Failure(f"the {name} build {'has' if name == 'old' else 'lacks'} histograms")
+        is_old = name in ("old", "control")
+        if bool(cluster.members[0].metrics().get(series)) == is_old:
+            raise Failure(f"the {name} build {'has' if is_old else 'lacks'} histograms")
     node = clusters["traced"].members[0]
     comparison.wait_until(
         "spans are exported", 15, lambda: node.metrics().get("trace_spans_exported_total"))
-    if not export_time(clusters["traced"]):
-        raise Failure("the traced build has no thread named trace-export")
 
 
 def run_trial(options, builds, cases, samples):
-    """Starts the servers for cases with the same setup, and adds one list of rounds for each."""
+    """Starts the servers for cases with the same setup, and adds one sample for each."""
     with contextlib.ExitStack() as stack:
         clusters = {
             name: comparison.start_nodes(stack, binary, cases[0].nodes, *flags)
@@ -144,9 +129,7 @@ def run_trial(options, builds, cases, samples):
 
 def cost(trials, name, base):
     """Returns the loss of rate in percent, and the half-width of its 95 % confidence interval."""
-    losses = [
-        100 * (1 - statistics.median(a[0] / b[0] for a, b in zip(trial[name], trial[base])))
-        for trial in trials]
+    losses = [100 * (1 - trial[name] / trial[base]) for trial in trials]
     quantile = T_QUANTILES[min(len(losses) - 1, len(T_QUANTILES)) - 1]
     return statistics.mean(losses), quantile * statistics.stdev(losses) / math.sqrt(len(losses))
 
@@ -157,16 +140,16 @@ def report(samples, goals):
         title = f"{case.setup}, {command}, pipeline {case.depth}"
         row = [title]
         for name in names:
-            row.append(f"{statistics.median(s[0] for t in trials for s in t[name]):,.0f}")
-        row.append(f"{statistics.median(s[1] for t in trials for s in t['new']):,.0f}")
+            row.append(f"{statistics.median(trial[name] for trial in trials):,.0f}")
         for subject, columns in COSTS.items():
             mean, margin = cost(trials, *columns)
             row.append(f"{mean:+.1f} ± {margin:.1f}")
-            goals.at_most(f"{subject}: {title}", mean, LIMIT)
+            if subject != "control":
+                goals.at_most(f"{subject}: {title}", mean, LIMIT)
         table.append(row)
     print_table(
         f"Commands per CPU second, and the cost in % with its 95 % interval ({len(trials)} trials)",
-        ["", *names, "new /s", *COSTS], table)
+        ["", *names, *COSTS], table)
 
 
 def measure(options, stack, goals):
@@ -175,7 +158,7 @@ def measure(options, stack, goals):
         "--trace-endpoint", start_sink(stack), "--trace-sample", "1%",
         "--trace-max-rate", str(TRACES_PER_SECOND)]
     builds = collections.deque([
-        ("old", [options.old]), ("new", [comparison.DEFAULT_BINARY]),
+        ("old", [options.old]), ("control", [options.old]), ("new", [comparison.DEFAULT_BINARY]),
         ("traced", [comparison.DEFAULT_BINARY, *tracing])])
     cases = [case for case in CASES if options.only in case.setup]
     samples, start = collections.defaultdict(list), time.monotonic()
@@ -191,7 +174,7 @@ def measure(options, stack, goals):
 def main():
     parser = comparison.argument_parser(__doc__)
     parser.add_argument("--seconds", type=int, default=290, help="the time for all trials")
-    parser.add_argument("--rounds", type=int, default=5, help="rounds of each case in a trial")
+    parser.add_argument("--rounds", type=int, default=3, help="the length of a case, in rounds")
     parser.add_argument("--only", default="", choices=["one", "three"], help="number of nodes")
     options = parser.parse_args()
     if not options.old:
