@@ -189,12 +189,15 @@ library-test: deps ## build and run a package that depends on a tagged clone of 
 
 check: lint test portable-test sim ## run the CI checks: lint, test, portable-test and sim
 
-# The demo uses the debug build, which compiles much faster and is shared with `make quick`.
+# The demo uses the debug build, which compiles much faster and is shared with `make quick`, unless
+# only the optimised build exists.
+DEMO_BUILD = $(firstword $(wildcard .build/debug/grepvine .build/release/grepvine))
+DEMO_FLAGS = $(if $(findstring release,$(DEMO_BUILD)),$(RELEASE_FLAGS),$(BUILD_FLAGS))
 demo: deps ## start three nodes, load and search documents, kill one node and add one
-	@test -x .build/debug/grepvine || echo "Building first, which takes about three minutes" \
+	@test -n "$(DEMO_BUILD)" || echo "Building first, which takes about four minutes" \
 		"on two cores; the demo itself takes about a minute."
-	$(SWIFT) build $(BUILD_FLAGS) --product grepvine
-	GREPVINE_BINARY="$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)/grepvine" \
+	$(SWIFT) build $(DEMO_FLAGS) --product grepvine
+	GREPVINE_BINARY="$$($(SWIFT) build $(DEMO_FLAGS) --show-bin-path)/grepvine" \
 		Scripts/demo.sh
 
 bench: bench-deps release ## benchmark one node against redis-server, then the Swift library
