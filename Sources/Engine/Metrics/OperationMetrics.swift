@@ -28,8 +28,10 @@ package struct OperationMetrics: Sendable {
     /// the cluster start at 0, so that a rate also shows the first such error.
     private var errors = Frontend.allCases.map { _ in
         Dictionary(
-            uniqueKeysWithValues: [Failure.Code.unavailable, .timedOut, .overloaded, .notReady]
-                .map { ($0.rawValue, UInt64(0)) })
+            uniqueKeysWithValues: [
+                Failure.Code.unavailable, .timedOut, .overloaded, .notReady, .clockSkew,
+            ]
+            .map { ($0.rawValue, UInt64(0)) })
     }
 
     /// The limit on a front end's distinct error codes, some of which come from peers.
