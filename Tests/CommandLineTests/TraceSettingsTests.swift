@@ -72,6 +72,12 @@ struct TraceSettingsTests {
             .map { $0.split(separator: " ").prefix(2).joined(separator: " ") }
     }
 
+    @Test("config show hides an endpoint that has a password")
+    func endpointWithPassword() async {
+        let shown = await Self.shown([:], ["--trace-endpoint", "http://u:secret@h"])
+        #expect(shown == ["trace.endpoint hidden"])
+    }
+
     @Test("OpenTelemetry's variables fill unset settings, but only with a usable endpoint")
     func environment() async {
         var variables = [

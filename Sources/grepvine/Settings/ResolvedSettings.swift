@@ -181,13 +181,16 @@ extension ResolvedSettings {
     }
 
     /// Every setting that has a configuration key, with its value and source, in table order.
-    /// Secrets are redacted.
+    /// Secrets are redacted, and so are URLs with a user or a query.
     var listed: [SettingReport] {
         settings.filter { $0.key != nil }.map { setting in
             let value = values[setting.flag]
             let text = value?.text ?? ""
+            let mayHaveCredentials =
+                text.lowercased().hasPrefix("http") && text.contains(where: "@?".contains)
+            let isHidden = setting.isSecret && !text.isEmpty || mayHaveCredentials
             return SettingReport(
-                name: setting.name, value: setting.isSecret && !text.isEmpty ? "hidden" : text,
+                name: setting.name, value: isHidden ? "hidden" : text,
                 origin: (value?.origin ?? .defaultValue).description)
         }
     }
