@@ -33,7 +33,10 @@ struct BenchLogin {
         if let tls { connection.startTLS(tls, host: address.host) }
         let request =
             "*\(command.count)\r\n" + command.map { "$\($0.utf8.count)\r\n\($0)\r\n" }.joined()
-        guard let reply = connection.exchange(Array(request.utf8), timeout: timeout) else {
+        guard
+            let reply = connection.exchange(
+                Array(request.utf8), until: UInt8(ascii: "\n"), timeout: timeout)
+        else {
             throw CommandError(
                 "\(address): \(connection.tlsFailure ?? "no reply to \(command[0])")", .unreachable)
         }

@@ -10,11 +10,13 @@ extension Connection {
         return poll(&entry, 1, Int32(clamping: timeout.wholeMilliseconds)) > 0
     }
 
-    /// Sends a short request, after the TLS handshake if there is one, and returns the first bytes
-    /// of the reply. Returns nil if the connection ends or stays silent for `timeout`.
-    func exchange(_ request: [UInt8], timeout: Duration) -> [UInt8]? {
+    /// Sends a short request, after the TLS handshake if there is one, and returns the reply as soon
+    /// as it has `terminator`, or else its first bytes. Returns nil if the connection ends before
+    /// that, or stays silent for `timeout`.
+    func exchange(_ request: [UInt8], until terminator: UInt8? = nil, timeout: Duration) -> [UInt8]?
+    {
         output.append(request)
-        while input.isEmpty {
+        while input.isEmpty || terminator.map(input.readable.contains) == false {
             if case .failed = flush() { return nil }
             guard wait(for: POLLIN, timeout: timeout) else { return nil }
             switch fill() {

@@ -70,7 +70,8 @@ private struct ReadinessProbe {
                     try connection.finishConnecting()
                     if let tls { connection.startTLS(tls, host: certifiedHost) }
                     let request = "GET /readyz HTTP/1.1\r\nHost: localhost\r\n\r\n"
-                    let response = connection.exchange(Array(request.utf8), timeout: Self.timeout)
+                    let response = connection.exchange(
+                        Array(request.utf8), until: UInt8(ascii: "\n"), timeout: Self.timeout)
                     if let response { return response }
                     reason = connection.tlsFailure ?? reason
                 }
