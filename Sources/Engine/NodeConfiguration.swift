@@ -98,6 +98,8 @@ public struct NodeConfiguration: Sendable {
     /// Whether clients may inject faults into this node's peer traffic (`grepvine chaos`). Default:
     /// false.
     public var allowsChaos = false
+    /// Whether the MCP server on the HTTP port offers the tools that change data. Default: false.
+    public var allowsMCPWrites = false
     /// The engine that runs scripts. If nil (the default), scripts are rejected.
     /// `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
     public var scriptEngine: NodeScriptEngine?

@@ -64,6 +64,7 @@ struct FakeCluster {
         case .topology: .topology(topology)
         case .members: .members([])
         case .settings: .settings([SettingReport(name: "name", value: name, origin: "default")])
+        case .prefixRule: .prefixRule(PrefixRule())
         case .ingest: .ingested(IngestResult())
         case .trackedGet, .invalidations, .job, .grep, .grepNext, .grepCancel, .explain, .keyring,
             .repair, .chaos, .health, .changes, .changesNext, .changesCancel, .statistics,

@@ -33,6 +33,7 @@ struct RPCAccessTests {
         case .topology: .topology
         case .members: .members
         case .explain: .explain(key)
+        case .prefixRule: .prefixRule(key)
         case .settings: .settings
         case .keyring: .keyring(.list)
         case .repair: .repair(RepairRequest(startsRepair: true))

@@ -51,6 +51,13 @@ package struct PrefixRules: Sendable {
 
     package func schema(for key: Key) -> DocumentSchema? { schema(for: key.bytes) }
 
+    /// Returns the properties that apply to a key, including the inherited ones.
+    package func rule(for key: Key) -> PrefixRule {
+        PrefixRule(
+            lifetime: ttl(for: key).map { .limited($0) },
+            validation: schema(for: key).map { .schema($0.text) })
+    }
+
     /// Returns the entry with the longest prefix of `key`. Every prefix of the key is also a prefix
     /// of the last entry that does not sort after the key.
     private func position(for key: some Collection<UInt8>) -> Int? {

@@ -41,6 +41,8 @@ package enum Request: Hashable, Sendable {
     case topology
     case members
     case explain(Key)
+    /// Returns the lifetime and the schema that the prefix rules give a key.
+    case prefixRule(Key)
     /// Lists the node's settings and the source of each value.
     case settings
     /// Lists or changes the cluster's gossip encryption keys.
@@ -79,6 +81,7 @@ extension Request {
         case .job(let request): request.isRepeatable
         case .trackedGet, .invalidations: true
         case .changes, .changesNext, .changesCancel, .statistics: true
+        case .prefixRule: true
         case .ingest: false
         case .access(let request): request == .list
         case .systemRecord(let request): request == .read(name: request.name)
@@ -121,6 +124,7 @@ package enum Response: Hashable, Sendable {
     indirect case topology(Topology)
     case members([MemberStatus])
     indirect case explanation(KeyPlacement)
+    indirect case prefixRule(PrefixRule)
     case settings([SettingReport])
     indirect case keyring(KeyringReport)
     indirect case repair(RepairReport)

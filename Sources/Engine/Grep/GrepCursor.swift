@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineTransport
 
 /// Opaque pagination token for a grep (rule G1). It is authenticated with a key derived from the
@@ -25,6 +25,15 @@ package struct GrepCursor: Equatable {
         body.write(uint16Prefixed: position.key.bytes)
         body.write(raw: Self.tag(body.bytes, cluster))
         return Base64URL.encoded(body.bytes)
+    }
+
+    /// Returns the cursor that resumes a query after `position`. The query must have no relative
+    /// age and no limit per document, which need state from earlier pages.
+    package static func text(at position: GrepPosition, of query: GrepQuery, cluster: NodeID)
+        -> String
+    {
+        GrepCursor(position, notBefore: query.filter.notBefore)
+            .encoded(for: query, cluster: cluster)
     }
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.

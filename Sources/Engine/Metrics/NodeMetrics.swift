@@ -101,6 +101,7 @@ package struct NodeMetrics: Sendable {
     package var ingest = IngestMetrics()
     package var http = HTTPMetrics()
     package var httpKeys = HTTPKeyMetrics()
+    package var mcp = MCPMetrics()
     /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
     /// of its directory.
     package var stateWrites: UInt64 = 0

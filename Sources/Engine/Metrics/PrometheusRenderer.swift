@@ -24,6 +24,7 @@ package enum PrometheusRenderer {
         access(node, &report)
         http(node.metrics.http, &report)
         httpKeys(node.metrics.httpKeys, &report)
+        mcp(node.metrics.mcp, &report)
         gossip(node, &report)
         gossipEncryption(node, &report)
         greps(node, &report)

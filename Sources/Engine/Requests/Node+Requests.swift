@@ -191,6 +191,9 @@ extension Node {
             context.reply(.failure(Failure(.badRequest, "this node has no statistics")), to: id)
         case .members: context.reply(.members(members()), to: id)
         case .explain(let key): context.reply(keyPlacement(of: key), to: id)
+        case .prefixRule(let key):
+            guard validate(key, id) else { return }
+            context.reply(.prefixRule(context.prefixRules.rule(for: key)), to: id)
         case .flush:
             guard context.topology != nil else {
                 return context.reply(.failure(notReadyFailure), to: id)

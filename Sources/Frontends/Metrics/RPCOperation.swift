@@ -7,7 +7,7 @@ package enum RPCOperation: Int, CaseIterable {
     case grep, grepNext, grepCancel, ingest, job, systemRecord
     case changes, changesNext, changesCancel, statistics
     case topology, members, explain, settings, keyring, repair, chaos, health
-    case topologyChange, topologyReport, stopCheck, access
+    case topologyChange, topologyReport, stopCheck, access, prefixRule
     /// Replica requests of a client that coordinates its own quorums.
     case directGet, directSet
 
@@ -44,6 +44,7 @@ package enum RPCOperation: Int, CaseIterable {
         case .topology: self = .topology
         case .members: self = .members
         case .explain: self = .explain
+        case .prefixRule: self = .prefixRule
         case .settings: self = .settings
         case .keyring: self = .keyring
         case .repair: self = .repair

@@ -24,6 +24,7 @@ extension Request {
         case .topology: Operation(.clusterSlots)
         case .members: Operation(CommandRule("cluster|nodes", .slow))
         case .explain(let key): Operation(CommandRule("cluster|keyslot", .slow), key, .read)
+        case .prefixRule(let key): Operation(.set, key, .write)
         case .health: .statistics
         case .repair(let request): request.startsRepair ? Operation(.repair) : .statistics
         case .settings: Operation(.configGet)
@@ -42,7 +43,7 @@ extension Request {
     var auditedAction: String? {
         switch self {
         case .flush: "flush all keys"
-        case .ingest: nil
+        case .ingest, .prefixRule: nil
         case .trackedGet, .invalidations: nil
         case .changes, .changesNext, .changesCancel, .statistics: nil
         case .topologyChange(.join): "admit the waiting nodes"

@@ -60,6 +60,7 @@ enum MessageCorpus {
         .grep(GrepQuery("foo|bar")), .grep(fullQuery), .grep(recentQuery),
         .grepNext(stream: .max), .grepCancel(stream: 0),
         .trackedGet("k"), .trackedGet("k", atLeast: version), .invalidations(after: 7),
+        .prefixRule("k"),
         .topology, .members, .explain("k"), .settings, .health, .keyring(.list),
         .keyring(.change([UInt8](repeating: 9, count: 90))),
         .repair(RepairRequest()),
@@ -131,6 +132,8 @@ enum MessageCorpus {
             .hits(GrepBatch(stream: 2, hits: HitList(hits), summary: summary)),
             .topology(topology(members: 5, replicas: 3)),
             .members([]), .members(statuses),
+            .prefixRule(PrefixRule()),
+            .prefixRule(PrefixRule(lifetime: .limited(.seconds(60)), validation: .schema("{}"))),
             .explanation(
                 KeyPlacement(
                     key: "k", slot: Slot(of: "k"), partition: Partition(of: "k"), epoch: 4,

@@ -34,6 +34,7 @@ extension Request {
         case changesNext = 27
         case changesCancel = 28
         case statistics = 29
+        case prefixRule = 30
 
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
@@ -43,7 +44,7 @@ extension Request {
             case .trackedGet: 3
             case .invalidations: 2
             case .changes, .changesNext, .changesCancel, .statistics: 2
-            case .ingest: 2
+            case .ingest, .prefixRule: 2
             case .atomic: 3
             case .job: 2
             case .grep, .grepNext, .grepCancel, .explain, .keyring, .repair, .chaos: 2
@@ -101,6 +102,9 @@ extension Request {
         case .statistics(let query):
             writer.begin(.statistics)
             writer.write(binary: query.prefix)
+        case .prefixRule(let key):
+            writer.begin(.prefixRule)
+            writer.write(key)
         case .explain(let key):
             writer.begin(.explain)
             writer.write(key)
@@ -187,6 +191,7 @@ extension Request {
         case .statistics: self = .statistics(StatisticsQuery(prefix: try reader.readKeyPrefix()))
         case .topology: self = .topology
         case .members: self = .members
+        case .prefixRule: self = .prefixRule(try reader.readKey())
         case .explain: self = .explain(try reader.readKey())
         case .settings: self = .settings
         case .flush: self = .flush

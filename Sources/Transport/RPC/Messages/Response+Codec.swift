@@ -26,6 +26,7 @@ extension Response {
         case invalidations = 20
         case changes = 21
         case statistics = 22
+        case prefixRule = 23
     }
 
     package func encoded() -> [UInt8] {
@@ -71,6 +72,9 @@ extension Response {
             writer.begin(.members)
             writer.writeArray(count: members.count)
             for member in members { writer.write(member) }
+        case .prefixRule(let rule):
+            writer.begin(.prefixRule)
+            writer.write(rule.encoded)
         case .explanation(let explanation):
             writer.begin(.explanation)
             writer.write(explanation)
@@ -141,6 +145,11 @@ extension Response {
                 try reader.readList { (reader) throws(MsgpackError) in
                     try reader.readMemberStatus()
                 })
+        case .prefixRule:
+            guard let rule = PrefixRule(encoded: try reader.readString()) else {
+                throw .invalid("a prefix rule")
+            }
+            self = .prefixRule(rule)
         case .explanation: self = .explanation(try reader.readExplanation())
         case .settings:
             self = .settings(
