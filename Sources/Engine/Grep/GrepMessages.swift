@@ -84,7 +84,7 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
 }
 
 extension KeyScope {
-    fileprivate func write(to body: inout ByteWriter) {
+    func write(to body: inout ByteWriter) {
         body.write(UInt32(entries.count))
         for entry in entries {
             body.write(entry.databases.rawValue)
@@ -93,7 +93,7 @@ extension KeyScope {
         }
     }
 
-    fileprivate init?(reading reader: inout ByteReader) {
+    init?(reading reader: inout ByteReader) {
         guard let count = reader.readUInt32() else { return nil }
         var entries: [Entry] = []
         for _ in 0..<count {

@@ -95,6 +95,16 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// The topology register: a read, or phase 1 or 2 of Paxos on the next topology.
     case registerRequest = 101
     case registerReply = 102
+    /// The change feed: a subscription to an owner's journal, its flow control and its entries.
+    case journalSubscribe = 103
+    case journalCredit = 104
+    case journalCancel = 105
+    case journalBatch = 106
+    /// Requests an owner's state of some keys, and whether a reader has seen their entries.
+    case journalInspect = 107
+    case journalInspectReply = 108
+    /// Keeps a peer's journal active.
+    case journalActivation = 109
     /// Requests one of the reports that make up the status of a member.
     case statusQuery = 110
     case statusReply = 111
@@ -180,6 +190,13 @@ extension PeerMessageKind {
         case .rebalanceReport: RebalanceReport.self
         case .registerRequest: RegisterRequest.self
         case .registerReply: RegisterReply.self
+        case .journalSubscribe: JournalSubscribeMessage.self
+        case .journalCredit: JournalCreditMessage.self
+        case .journalCancel: JournalCancelMessage.self
+        case .journalBatch: JournalBatchMessage.self
+        case .journalInspect: JournalInspectMessage.self
+        case .journalInspectReply: JournalInspectReply.self
+        case .journalActivation: JournalActivationMessage.self
         case .statusQuery: StatusQueryMessage.self
         case .statusReply: StatusReplyMessage.self
         case .jobNotice: JobNotice.self

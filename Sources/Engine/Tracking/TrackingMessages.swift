@@ -162,7 +162,7 @@ extension VersionedKey {
 }
 
 extension ByteReader {
-    fileprivate mutating func readKeyVersion() -> Version? {
+    mutating func readKeyVersion() -> Version? {
         guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
         return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
