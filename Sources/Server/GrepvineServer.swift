@@ -319,7 +319,10 @@ public final class GrepvineServer: @unchecked Sendable {
         guard stopDeadline == nil else { return }
         stopDeadline = now.instant + .seconds(2)
         watchListeners([])
-        for session in sessions.values { session.drain() }
+        for session in sessions.values {
+            session.drain(node: &node)
+            if session.hasInterruptedFeed { markDirty(session) }
+        }
         node.handle(.leaving, at: now)
         publishStatus()
     }

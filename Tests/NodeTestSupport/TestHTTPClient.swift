@@ -19,7 +19,7 @@ final class TestHTTPClient {
         (self.test, session.origin) = (test, origin)
     }
 
-    func revalidate() -> Bool { session.revalidate(node: &test.node) }
+    func revalidate() -> Bool { session.revalidate(node: &test.node, output: &output) }
 
     var isClosing: Bool { session.isClosing }
     var isStreaming: Bool { session.hasRequest }

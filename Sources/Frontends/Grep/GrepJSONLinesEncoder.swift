@@ -5,10 +5,14 @@ import GrepvineTransport
 /// as in ripgrep.
 struct GrepJSONLinesEncoder {
     private let output: GrepQuery.Output
+    /// Whether each record has the version of its document, as in a followed grep.
+    private let includesVersions: Bool
     private var hits = HitList()
     private var nextHit = 0
     /// The offset of the next line in the lines of that hit.
     private var nextLine = 0
+    /// The encoded version of that hit; empty without `includesVersions`.
+    private var versionMember: [UInt8] = []
     private var summary: GrepSummary?
     private var elapsed = Duration.zero
     private var documents = 0
@@ -16,7 +20,9 @@ struct GrepJSONLinesEncoder {
     /// True once the summary has been written.
     private(set) var isFinished = false
 
-    init(_ output: GrepQuery.Output) { self.output = output }
+    init(_ output: GrepQuery.Output, includesVersions: Bool = false) {
+        (self.output, self.includesVersions) = (output, includesVersions)
+    }
 
     /// Starts the next batch. The previous batch must have been written completely.
     mutating func startBatch(_ batch: GrepBatch, elapsed: Duration) {
@@ -41,19 +47,20 @@ struct GrepJSONLinesEncoder {
             while nextHit < hits.count, buffer.count < limit {
                 let hit = hits.entries[nextHit]
                 let key = hit.key(in: bytes)
+                if includesVersions { versionMember = Array(#","version":"\#(hit.version)""#.utf8) }
                 switch output {
                 case .lines:
                     let lines = hit.lines(in: bytes)
                     guard append(lines, of: key, to: &buffer, upTo: limit) else { return }
                 case .lineCounts, .matchCounts:
                     buffer.append(#"{"type":"count""#)
-                    Self.append(key: key, to: &buffer)
+                    append(key: key, to: &buffer)
                     buffer.append(#","lines":"#)
                     buffer.append(decimal: Int64(hit.totals.matchingLines))
                     buffer.append("}\n")
                 case .keys, .keysWithoutMatch:
                     buffer.append(#"{"type":"document""#)
-                    Self.append(key: key, to: &buffer)
+                    append(key: key, to: &buffer)
                     buffer.append("}\n")
                 }
                 nextHit += 1
@@ -69,13 +76,13 @@ struct GrepJSONLinesEncoder {
     ) -> Bool {
         var reader = HitLineReader(UnsafeRawBufferPointer(rebasing: lines[nextLine...]))
         while buffer.count < limit, !reader.isAtEnd, let line = reader.next() {
-            Self.append(line, of: key, to: &buffer)
+            append(line, of: key, to: &buffer)
         }
         nextLine = reader.isAtEnd ? 0 : lines.count - reader.remaining
         return reader.isAtEnd
     }
 
-    private static func append(
+    private func append(
         _ line: HitLineReader.Line, of key: UnsafeRawBufferPointer, to buffer: inout IOBuffer
     ) {
         if line.isMatch {
@@ -88,14 +95,15 @@ struct GrepJSONLinesEncoder {
         buffer.append(decimal: Int64(line.number))
         buffer.append(#","offset":"#)
         buffer.append(decimal: Int64(line.offset))
-        append(line.text, as: #","text":""#, orBase64: #","bytes":""#, to: &buffer)
+        Self.append(line.text, as: #","text":""#, orBase64: #","bytes":""#, to: &buffer)
         buffer.append(#","matches":"#)
         buffer.append(json: line.matches)
         buffer.append("}\n")
     }
 
-    private static func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
-        append(key, as: #","key":""#, orBase64: #","key_bytes":""#, to: &buffer)
+    private func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
+        Self.append(key, as: #","key":""#, orBase64: #","key_bytes":""#, to: &buffer)
+        if includesVersions { buffer.append(versionMember) }
     }
 
     /// Appends a string member. `name` and `binaryName` run from the comma to the opening quote.

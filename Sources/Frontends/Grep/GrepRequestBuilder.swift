@@ -17,7 +17,7 @@ struct GrepRequestBuilder {
         try markSeen(option)
         switch option.kind {
         case .flag(let set):
-            guard try Self.parseFlag(option, value) else { return }
+            guard try Self.parseFlag(option.name, value) else { return }
             set(&query)
         case .number(let range, let set):
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
@@ -66,6 +66,9 @@ struct GrepRequestBuilder {
         return self
     }
 
+    /// Returns whether the request has the option with this name.
+    func has(_ name: String) -> Bool { seenOptions.contains(name) }
+
     private mutating func markSeen(_ option: GrepOption) throws(GrepOptionError) {
         guard option.isRepeatable || !seenOptions.contains(option.name) else {
             throw GrepOptionError("\(option.name) is specified more than once")
@@ -95,13 +98,11 @@ struct GrepRequestBuilder {
         set(&query, bytes)
     }
 
-    private static func parseFlag(
-        _ option: GrepOption, _ value: [UInt8]?
-    ) throws(GrepOptionError) -> Bool {
+    static func parseFlag(_ name: String, _ value: [UInt8]?) throws(GrepOptionError) -> Bool {
         switch value.map({ String(decoding: $0, as: UTF8.self) }) {
         case nil, "", "true", "1": true
         case "false", "0": false
-        default: throw GrepOptionError("\(option.name) must be true or false")
+        default: throw GrepOptionError("\(name) must be true or false")
         }
     }
 

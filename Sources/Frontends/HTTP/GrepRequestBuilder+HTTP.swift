@@ -2,15 +2,20 @@ import GrepvineDistCore
 import GrepvineTransport
 
 extension GrepRequestBuilder {
-    /// Parses the query string of a GET, or the JSON object in a POST.
-    init(_ call: HTTPCall) throws(HTTPProblem) {
+    /// Parses the query string of a GET, or the JSON object in a POST. The options that only
+    /// HTTP has are stored in `follow`.
+    init(_ call: HTTPCall, follow: inout GrepFollowOptions) throws(HTTPProblem) {
         let members =
             call.request.method == "POST" ? try Self.members(call.request, call.body) : nil
         do throws(GrepOptionError) {
             if let members {
-                self = try GrepRequestBuilder(members)
+                var rest: [JSONValue.Member] = []
+                for member in members where try !follow.take(member) { rest.append(member) }
+                self = try GrepRequestBuilder(rest)
             } else {
-                self = try GrepRequestBuilder(call.parameters)
+                var rest: [HTTPParameter] = []
+                for item in call.parameters where try !follow.take(item) { rest.append(item) }
+                self = try GrepRequestBuilder(rest)
             }
         } catch {
             throw .badRequest(error.message)

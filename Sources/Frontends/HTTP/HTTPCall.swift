@@ -52,6 +52,23 @@ struct HTTPCall {
         parameter(name).map { String(decoding: $0, as: UTF8.self) }
     }
 
+    /// Returns the value of a boolean query parameter, which is true if it has no value.
+    func flag(_ name: String) throws(HTTPProblem) -> Bool? {
+        guard let value = parameter(name) else { return nil }
+        do { return try GrepRequestBuilder.parseFlag(name, value) } catch {
+            throw .badRequest(error.message)
+        }
+    }
+
+    /// Returns the query parameter `prefix`, which is empty if there is none.
+    func keyPrefix() throws(HTTPProblem) -> [UInt8] {
+        let prefix = parameter("prefix") ?? []
+        guard prefix.count <= Key.maxLength else {
+            throw .badRequest("prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        }
+        return prefix
+    }
+
     /// Returns the level in the query parameter `consistency`; nil if there is none.
     func consistency() throws(HTTPProblem) -> Consistency? {
         guard let text = text("consistency") else { return nil }

@@ -42,6 +42,7 @@ final class HTTPExchange {
 
     var hasStarted: Bool { handler != nil }
     var isCancelledByHalfClose: Bool { handler?.isCancelledByHalfClose == true }
+    var isFeed: Bool { handler?.isFeed == true }
     /// Whether no further response will be written.
     var isFinished: Bool { call.isFinished || problem != nil }
 
@@ -104,6 +105,7 @@ final class HTTPExchange {
                 (hasEndedBody, receivedAt) = (true, receivedAt ?? node.now.instant)
                 updateKeepAlive()
                 try handler?.endBody(&call, &node, &output)
+                if let successor = handler?.successor { handler = successor }
             }
         }
     }
@@ -128,7 +130,10 @@ final class HTTPExchange {
         var problem = route?.changesData == true ? problem.forWrite : problem
         if problem.status == 400, let route { problem.status = route.badRequestStatus }
         abandon(problem, &node)
-        guard call.status == nil else { return }
+        guard call.status == nil else {
+            handler?.endResponse(with: problem, &call, &output)
+            return
+        }
         updateKeepAlive()
         call.respond(
             problem.status, headers: problem.responseHeaders,

@@ -7,18 +7,26 @@ import GrepvineTransport
 struct HTTPGrepHandler: HTTPHandler {
     static let contentType = "application/x-ndjson"
     /// Approximate size of one HTTP chunk in bytes.
-    private static let chunkSize = 64 << 10
+    static let chunkSize = 64 << 10
 
     private var encoder = GrepJSONLinesEncoder(.lines)
     /// The stream whose batch is being written; nil while the handler waits for a batch.
     private var stream: UInt64?
+    /// The handler that takes over if the grep is followed.
+    private(set) var successor: (any HTTPHandler)?
 
     var isCancelledByHalfClose: Bool { true }
 
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
-        let parsed = try GrepRequestBuilder(call)
+        var follow = GrepFollowOptions()
+        let parsed = try GrepRequestBuilder(call, follow: &follow)
+        if let followed = try follow.query(following: parsed) {
+            let handler = HTTPChangesHandler(followed)
+            successor = handler
+            return handler.endBody(&call, &node, &output)
+        }
         var query = parsed.query
         query.restriction = call.caller.grepRestriction
         encoder = GrepJSONLinesEncoder(query.output)

@@ -5,7 +5,7 @@ import GrepvineTransport
 /// The state machine of one HTTP request. The session does framing, authentication, decompression
 /// and limits, and calls the handler until the response is complete, which may be before the end of
 /// the body. A thrown problem becomes the response; if the response has begun, it closes the
-/// connection.
+/// connection unless `endResponse` completes the response.
 protocol HTTPHandler {
     /// Begins the request, before any of the body is read.
     mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -17,6 +17,13 @@ protocol HTTPHandler {
     /// Whether a half-close cancels the request. A server cannot tell it from a disconnect until it
     /// writes, and a search may write nothing for a long time.
     var isCancelledByHalfClose: Bool { get }
+
+    /// Whether the response is a stream of changes. It has no end of its own, so a node that shuts
+    /// down interrupts it instead of waiting for it.
+    var isFeed: Bool { get }
+
+    /// The handler that replaces this one after `endBody`, if the body has selected another.
+    var successor: (any HTTPHandler)? { get }
 
     /// Takes up to 64 KiB of a streamed body, decoded. The bytes are valid only during the call.
     mutating func receive(
@@ -45,6 +52,9 @@ protocol HTTPHandler {
     mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
 
+    /// Reports a problem in a response that has begun, if its format allows that.
+    func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer)
+
     /// Releases what the handler holds in the node when the request ends for another reason than
     /// the handler's own response: a problem, a timeout or a disconnect.
     mutating func cancel(_ call: inout HTTPCall, _ node: inout Node)
@@ -58,6 +68,10 @@ extension HTTPHandler {
     var wantsBody: Bool { true }
 
     var isCancelledByHalfClose: Bool { false }
+
+    var isFeed: Bool { false }
+
+    var successor: (any HTTPHandler)? { nil }
 
     func receive(
         body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
@@ -81,6 +95,8 @@ extension HTTPHandler {
     func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {}
+
+    func endResponse(with problem: HTTPProblem, _ call: inout HTTPCall, _ output: inout IOBuffer) {}
 
     func cancel(_ call: inout HTTPCall, _ node: inout Node) {}
 }

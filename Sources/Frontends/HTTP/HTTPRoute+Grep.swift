@@ -13,7 +13,8 @@ extension HTTPRoute {
                     .query(
                         option.name, option.querySchema,
                         "The option \(option.name.uppercased()) of the GREP command.")
-                }, responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
+                } + GrepFollowOptions.all.map { .query($0.key, .flag, $0.value) },
+            responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
         HTTPRoute(
             method: "POST", path: "/v1/grep", name: "grepWithBody",
             summary: "Search the documents, with options in the body",
@@ -24,7 +25,9 @@ extension HTTPRoute {
     ]
 
     private static var grepBody: OpenAPISchema {
-        .object(["pattern": .string], optional: grepOptionSchemas).closed
+        var options = grepOptionSchemas
+        for (name, _) in GrepFollowOptions.all { options[name] = .boolean }
+        return .object(["pattern": .string], optional: options).closed
     }
 
     /// The schema of each grep option as a member of a JSON object.
@@ -40,16 +43,19 @@ extension HTTPRoute {
 
     private static let grepResponses = [
         OpenAPIResponse(
-            200, "One JSON record for each hit, then a record of the type summary or error.",
+            200,
+            "One JSON record for each hit, then a record of the type summary or error. With follow,"
+                + " the other records are those of /v1/changes.",
             content: [HTTPGrepHandler.contentType: .any]),
         .problem(413, "The pattern or the query is too large."),
+        .problem(501, "A member does not support follow."),
     ]
 }
 
 extension GrepOption {
-    /// The schema of the option as a query parameter. A flag without a value is true.
+    /// The schema of the option as a query parameter.
     fileprivate var querySchema: OpenAPISchema {
-        if case .flag = kind { return .enumeration(["", "true", "false", "1", "0"]) }
+        if case .flag = kind { return .flag }
         return isRepeatable ? .array(of: schema) : schema
     }
 

@@ -51,6 +51,7 @@ struct HTTPRoute: Sendable {
         monitoring,
         keys,
         grep,
+        changes,
         jobs,
         cluster,
         description,

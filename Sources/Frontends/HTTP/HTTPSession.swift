@@ -13,6 +13,8 @@ package struct HTTPSession {
     package private(set) var isAuthenticated = false
     /// When the latest response ended; nil before the first.
     package private(set) var lastResponseTime: Instant?
+    /// Whether the node has ended a stream of changes, whose last record is an error.
+    package private(set) var hasInterruptedFeed = false
     var routes = HTTPRoute.table
     package var answered = AnsweredRequests(.http)
 
@@ -74,7 +76,10 @@ package struct HTTPSession {
             } catch {
                 exchange.fail(error, &node, &output)
             }
-            guard exchange.isFinished else { return }
+            guard exchange.isFinished else {
+                if isDraining { drain(node: &node, output: &output) }
+                return
+            }
             finish(exchange, &node)
         }
     }
@@ -101,10 +106,23 @@ package struct HTTPSession {
         if exchange.isFinished { finish(exchange, &node) }
     }
 
-    /// Makes the next response the last of the connection, because the node is shutting down.
-    package mutating func drain() {
+    /// Makes the next response the last of the connection, because the node is shutting down. A
+    /// stream of changes ends at once.
+    package mutating func drain(node: inout Node, output: inout IOBuffer) {
         isDraining = true
         exchange?.isLast = true
+        let text = "this node is shutting down; resume from the last cursor at another node"
+        interruptFeed(Failure(.unavailable, text), &node, &output)
+    }
+
+    /// Ends the request in progress, and then the connection, if it is a stream of changes.
+    private mutating func interruptFeed(
+        _ failure: Failure, _ node: inout Node, _ output: inout IOBuffer
+    ) {
+        guard let exchange, exchange.isFeed else { return }
+        (exchange.isLast, hasInterruptedFeed) = (true, true)
+        exchange.fail(HTTPProblem(failure), &node, &output)
+        finish(exchange, &node)
     }
 
     /// Answers a request that arrives too slowly, and closes the connection.
@@ -144,7 +162,7 @@ package struct HTTPSession {
                 HTTPCall(
                     request, id: id, caller: Caller(origin: origin, session: self.id),
                     lastNumber: lastNumber, now: node.now.instant))
-            if isDraining { drain() }
+            if isDraining { exchange?.isLast = true }
         } catch {
             refuse(HTTPProblem(error), &node, &output)
         }
@@ -243,13 +261,19 @@ extension HTTPSession {
 
     /// Applies a change of the users and tokens. Returns false if the connection must close,
     /// because its credentials are no longer valid or a request in progress has other permissions.
-    package mutating func revalidate(node: inout Node) -> Bool {
+    package mutating func revalidate(node: inout Node, output: inout IOBuffer) -> Bool {
         var isValid = true
         if let exchange, exchange.call.caller.isAuthenticated {
             let permissions = exchange.call.caller.permissions
-            isValid =
-                node.revalidate(&exchange.call.caller)
-                && exchange.call.caller.permissions.selectors == permissions.selectors
+            let isKnown = node.revalidate(&exchange.call.caller)
+            isValid = isKnown && exchange.call.caller.permissions.selectors == permissions.selectors
+            if !isValid {
+                let failure =
+                    isKnown
+                    ? Failure(.permissionDenied, "the caller's permissions have changed")
+                    : Failure(.unauthenticated, "the credentials have expired or were revoked")
+                interruptFeed(failure, &node, &output)
+            }
         } else if var caller {
             isValid = node.revalidate(&caller)
             self.caller = caller

@@ -13,6 +13,8 @@ struct OpenAPISchema: Sendable {
     static let null = type("null")
     /// A body of arbitrary bytes.
     static let binary = string.with("format", .text("binary"))
+    /// A boolean in a query string. Without a value it is true.
+    static let flag = enumeration(["", "true", "false", "1", "0"])
 
     static func integer(in range: ClosedRange<Int>) -> OpenAPISchema {
         integer.with("minimum", .number(Double(range.lowerBound)))

@@ -1,11 +1,14 @@
 import GrepvineDistCore
 
 extension HTTPExchange {
-    /// The index in `HTTPRoute.table` of each route, and whether its requests are timed. A grep's
-    /// response is a stream.
+    /// The index in `HTTPRoute.table` of each route, and whether its requests are timed. The
+    /// response of a grep or a change feed is a stream.
     private static let operations = Dictionary(
         uniqueKeysWithValues: HTTPRoute.table.enumerated().map { number, route in
-            (route.name, (number, !HTTPRoute.grep.contains { $0.name == route.name }))
+            (
+                route.name,
+                (number, !(HTTPRoute.grep + HTTPRoute.changes).contains { $0.name == route.name })
+            )
         })
 
     /// Notes this finished request for the metrics.

@@ -11,12 +11,17 @@ extension Server {
     }
 
     /// Applies changed users and tokens to the open connections. Those that have lost their
-    /// credentials are closed at once, without their outstanding replies (rule U2).
+    /// credentials are closed at once, without their outstanding replies (rule U2). A stream of
+    /// changes gets its error record first, unless its reader is behind.
     func revalidateSessions() {
         for session in sessions.values.sorted(by: { $0.id < $1.id })
         where !session.revalidate(node: &node) {
             session.isClosing = true
-            closeSession(session)
+            if session.hasInterruptedFeed, session.stalledOutput == nil {
+                markDirty(session)
+            } else {
+                closeSession(session)
+            }
         }
     }
 

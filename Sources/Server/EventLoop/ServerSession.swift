@@ -163,7 +163,7 @@ final class ServerSession {
     /// Applies a change of the users and tokens. Returns false if the connection must be closed.
     func revalidate(node: inout Node) -> Bool {
         resp?.revalidate(node: &node) ?? rpc?.revalidate(node: &node)
-            ?? http?.revalidate(node: &node) ?? true
+            ?? http?.revalidate(node: &node, output: &connection.output) ?? true
     }
 
     /// Returns whether the remote end has proved who it is. Outbound connections count as such.
@@ -238,10 +238,14 @@ final class ServerSession {
     }
 
     /// Lets the client have its outstanding replies, because the node is shutting down.
-    func drain() {
+    func drain(node: inout Node) {
         isDraining = true
-        http?.drain()
+        http?.drain(node: &node, output: &connection.output)
+        isClosing = isClosing || hasInterruptedFeed
     }
+
+    /// Whether the output ends with the error record of an HTTP stream of changes.
+    var hasInterruptedFeed: Bool { http?.hasInterruptedFeed == true }
 
     /// Answers an HTTP request that arrives too slowly. Returns false for other protocols.
     func timeOutRequest(node: inout Node) -> Bool {
@@ -254,8 +258,12 @@ final class ServerSession {
     /// Releases what the protocol handler holds in the node, because the connection is closed.
     func release(node: inout Node) { http?.close(node: &node) }
 
-    /// Whether the response to an HTTP request is not complete or not sent.
-    var hasHTTPRequest: Bool { http.map { $0.hasRequest || !connection.output.isEmpty } ?? false }
+    /// Whether the response to an HTTP request is not complete or not sent. An interrupted stream
+    /// of changes does not count, because its reader can resume elsewhere.
+    var hasHTTPRequest: Bool {
+        guard let http, !http.hasInterruptedFeed else { return false }
+        return http.hasRequest || !connection.output.isEmpty
+    }
 
     /// Since when an HTTP connection has had no request; nil if it has one, or is not HTTP.
     var idleSince: Instant? {
