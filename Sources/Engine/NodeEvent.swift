@@ -19,6 +19,8 @@ package enum NodeEvent {
     case linkDown(NodeID)
     /// A batch of results from the search thread.
     case searched(SearchResultBatch)
+    /// Results of `NodeEffect.match`.
+    case matched([ChangeMatchOutcome])
     /// The result of `NodeEffect.index`.
     case indexed(IndexBuildResult)
     /// The result of `NodeEffect.credentials`.
@@ -84,6 +86,8 @@ package enum NodeEffect {
     /// Requests the next batch of a search (`searchNext`) or cancels the search (`searchCancel`).
     case searchNext(UInt64)
     case searchCancel(UInt64)
+    /// Passes a command to the matcher of followed greps, off the node's thread.
+    indirect case match(ChangeMatchCommand)
     /// Builds the grep index of a segment. At most one such task is outstanding.
     indirect case index(TrigramIndexTask)
     /// Writes the node's identity and topology to the data directory, if there is one, before

@@ -25,10 +25,13 @@ struct CollectionSearch {
     /// incomplete.
     private static let maxSelectedBytes = 17 << 20
 
-    init(_ reader: CollectionReader, _ task: SearchTask) {
+    init(
+        _ reader: CollectionReader, _ query: GrepQuery, at time: WallTime,
+        after position: GrepPosition? = nil
+    ) {
         self.reader = reader
-        (query, time) = (task.query, task.time)
-        position = task.position?.key == reader.key ? task.position : nil
+        (self.query, self.time) = (query, time)
+        self.position = position?.key == reader.key ? position : nil
         hit = DocumentHit(key: reader.key, version: reader.version, matchingLines: 0)
     }
 

@@ -54,11 +54,7 @@ struct DocumentScanner {
         countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine
         hasFilter = task.query.filter.jsonPath != nil
         seeksChunks = requiresMatchingLine && task.hasCollections
-        if requiresMatchingLine, let prefilter = matcher.regionPrefilter,
-            prefilter.findsEscapedElements
-        {
-            elementPrefilter = prefilter
-        }
+        elementPrefilter = matcher.elementPrefilter
         locator = RecordLocator(task.snapshot)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         maxLines = task.query.output == .lineCounts ? task.query.limitPerDocument ?? .max : 1
@@ -217,7 +213,7 @@ struct DocumentScanner {
             return DocumentHit(key: key, version: record.version, matchingLines: 1)
         }
         guard let reader = CollectionReader(record, &locator) else { return nil }
-        var search = CollectionSearch(reader, task)
+        var search = CollectionSearch(reader, task.query, at: task.time, after: task.position)
         let hit = search.run(&matcher, &locator, candidates: wasScanned ? collections.chunks : nil)
         if !wasScanned || countsChunksWhenSearched {
             work.scannedBytes += UInt64(search.reader.chunkBytes)

@@ -20,6 +20,16 @@ struct RecordLocator {
 
     init(_ snapshot: [SegmentSnapshot]) { self.snapshot = snapshot }
 
+    /// Creates a locator that finds only the given chunks, and reads no headers to do so.
+    init(_ snapshot: [SegmentSnapshot], chunks: [Key: RecordLocation]) {
+        (self.snapshot, isPrepared) = (snapshot, true)
+        unindexed = chunks.compactMapValues { location in
+            snapshot.indices.lazy.compactMap { number in
+                location.offset(in: snapshot[number]).map { (segment: number, offset: $0) }
+            }.first
+        }
+    }
+
     /// Returns the root or chunk with this key, or nil if the snapshot has no intact one.
     mutating func find(_ key: Key) -> RecordView? {
         prepare()

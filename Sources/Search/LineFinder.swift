@@ -49,8 +49,11 @@ struct LineFinder: Sendable {
     var work: Work {
         Work(
             dfa: dfa?.work ?? .init(), simulatedScalars: nfa?.scalars ?? 0,
-            hasGivenUp: dfa?.hasGivenUp ?? false)
+            hasGivenUp: hasGivenUp)
     }
+
+    /// Whether the lazy DFA has been abandoned for the slower NFA.
+    var hasGivenUp: Bool { dfa?.hasGivenUp ?? false }
 
     /// A callback that is polled periodically, also within a document, and returns true to stop the
     /// search.
@@ -67,9 +70,20 @@ struct LineFinder: Sendable {
     }
 
     init(_ query: GrepQuery) throws(PatternError) {
-        let syntax = try PatternParser.syntax(of: query)
-        endsLinesWithCRLF = query.options.endsLinesWithCRLF
-        hasJSONPath = query.filter.jsonPath != nil
+        try self.init(
+            PatternParser.syntax(of: query), endsLinesWithCRLF: query.options.endsLinesWithCRLF,
+            hasJSONPath: query.filter.jsonPath != nil)
+    }
+
+    /// Creates a finder of the lines that match any of several patterns.
+    init(anyOf patterns: [RegexAST]) throws(PatternError) {
+        try self.init(.alternation(patterns), endsLinesWithCRLF: false, hasJSONPath: false)
+    }
+
+    private init(_ syntax: RegexAST, endsLinesWithCRLF: Bool, hasJSONPath: Bool)
+        throws(PatternError)
+    {
+        (self.endsLinesWithCRLF, self.hasJSONPath) = (endsLinesWithCRLF, hasJSONPath)
         isEmptyPattern =
             !syntax.hasAssertions && syntax.maxMatchLength == 0
             && RequiredLiterals(syntax).exact == [.empty]

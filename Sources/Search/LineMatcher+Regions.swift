@@ -14,6 +14,13 @@ extension LineMatcher {
         }
     }
 
+    /// A scanner for bytes that the stored form of every matching element of a collection contains,
+    /// or nil if collections have to be decoded first.
+    package var elementPrefilter: RegionPrefilter? {
+        guard query.requiresMatchingLine, let prefilter = regionPrefilter else { return nil }
+        return prefilter.findsEscapedElements ? prefilter : nil
+    }
+
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
     /// `limit`.
     package mutating func count(in lines: UnsafeRawBufferPointer, upTo limit: Int) -> Int {

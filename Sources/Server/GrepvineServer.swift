@@ -64,6 +64,7 @@ public final class GrepvineServer: @unchecked Sendable {
     let hostRequests: Mailbox<@Sendable (Server) -> Void>
     let searchReports: Mailbox<SearchResultBatch>
     let searchThread: SearchThread
+    let matchThread: MatchThread
     let indexReports: Mailbox<IndexBuildResult>
     let indexThread: IndexThread
     let prefaultThread: PrefaultThread
@@ -187,6 +188,7 @@ public final class GrepvineServer: @unchecked Sendable {
             capacity: configuration.node.limits.maxConcurrentSearches * 4, wakeup: wakeup)
         searchThread = try SearchThread(
             reports: searchReports, capacity: configuration.node.limits.maxConcurrentSearches)
+        matchThread = try MatchThread(name: configuration.node.name, wakeup: wakeup)
         indexReports = Mailbox(capacity: IndexThread.capacity, wakeup: wakeup)
         indexThread = try IndexThread(reports: indexReports)
         prefaultThread = try PrefaultThread()
@@ -396,6 +398,9 @@ public final class GrepvineServer: @unchecked Sendable {
         var found: [SearchResultBatch] = []
         searchReports.drain(into: &found)
         for report in found { node.handle(.searched(report), at: now) }
+        var matched: [[ChangeMatchOutcome]] = []
+        matchThread.outcomes.drain(into: &matched)
+        for outcomes in matched { node.handle(.matched(outcomes), at: now) }
         var built: [IndexBuildResult] = []
         indexReports.drain(into: &built)
         for report in built { node.handle(.indexed(report), at: now) }
@@ -412,6 +417,7 @@ public final class GrepvineServer: @unchecked Sendable {
         hostRequests.close()
         serveHostRequests()
         searchThread.stop()
+        matchThread.stop()
         indexThread.stop()
         prefaultThread.stop()
         coldReadThread?.stop()

@@ -13,6 +13,7 @@ final class TestNode {
     private(set) var now: MonotonicAndWallTime
     /// The searches that the node has started; `cancelledSearches` counts those it cancelled.
     private var searches = SearchScheduler()
+    private let matcher = ChangeMatcher()
     private(set) var cancelledSearches = 0
 
     /// The wall time at which tests start, far enough from the epoch that earlier times exist.
@@ -77,6 +78,7 @@ final class TestNode {
         switch effect {
         case .search(let task): searches.submit(task, now: now.instant)
         case .credentials(let task): node.handle(.credentials(task.run()), at: now)
+        case .match(let command): matcher.submit(command)
         case .searchNext(let id): searches.requestBatch(id)
         case .searchCancel(let id):
             guard let report = searches.cancel(id) else { return true }
@@ -85,6 +87,11 @@ final class TestNode {
         default: return false
         }
         let time = now.instant
+        while matcher.hasWork {
+            var outcomes: [ChangeMatchOutcome] = []
+            matcher.advance(clock: { time }, exchange: { outcomes += $0 })
+            if !outcomes.isEmpty { node.handle(.matched(outcomes), at: now) }
+        }
         while searches.hasWork {
             for report in searches.advance(clock: { time }) {
                 node.handle(.searched(report), at: now)

@@ -96,6 +96,7 @@ extension Server {
             if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
         case .searchNext(let id): _ = searchThread.next(id)
         case .searchCancel(let id): searchThread.cancel(id)
+        case .match(let command): matchThread.submit(command)
         case .index(let task):
             let directory =
                 node.replica.store.configuration.spills ? configuration.dataDirectory : nil

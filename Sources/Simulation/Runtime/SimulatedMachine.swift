@@ -78,6 +78,7 @@ final class SimulatedProcess {
     var directSessions: [Int: RPCSession] = [:]
     /// The searches in progress on the simulated search thread.
     var searches = SearchScheduler()
+    let matcher = ChangeMatcher()
     /// Whether the next step of the search thread is already scheduled.
     var isSearchScheduled = false
     /// Time of the earliest scheduled timer event, in nanoseconds.

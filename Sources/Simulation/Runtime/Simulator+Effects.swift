@@ -87,6 +87,9 @@ extension Simulator {
         case .searchCancel(let id):
             guard let report = process.searches.cancel(id) else { return }
             process.node.handle(.searched(report), at: moment(machine))
+        case .match(let command):
+            process.matcher.submit(command)
+            scheduleSearch(machine, process)
         case .index(let task):
             // Indexing takes a fixed 200 ms, as for a full segment, and consumes no random numbers.
             queue.add(
@@ -115,7 +118,8 @@ extension Simulator {
     }
 
     private func scheduleSearch(_ machine: SimulatedMachine, _ process: SimulatedProcess) {
-        guard process.searches.hasWork, !process.isSearchScheduled else { return }
+        guard process.searches.hasWork || process.matcher.hasWork, !process.isSearchScheduled
+        else { return }
         process.isSearchScheduled = true
         let delay = Int64.random(in: 50_000...5_000_000, using: &random)
         queue.add(.search(machine: machine.index, boot: machine.boot), at: now + delay)
@@ -135,6 +139,11 @@ extension Simulator {
         let time = moment(machines[index]).instant
         for report in process.searches.advance(clock: { time }) {
             drive(index) { $0.handle(.searched(report), at: $1) }
+        }
+        var matched: [[ChangeMatchOutcome]] = []
+        process.matcher.advance(clock: { time }, exchange: { matched.append($0) })
+        for outcomes in matched where !outcomes.isEmpty && machines[index].process === process {
+            drive(index) { $0.handle(.matched(outcomes), at: $1) }
         }
         scheduleSearch(machines[index], process)
     }

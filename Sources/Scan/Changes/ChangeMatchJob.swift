@@ -1,0 +1,93 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+/// The search of one task's candidate documents for the followers of one query.
+final class ChangeMatchJob {
+    let query: FollowedQuery
+    private let task: ChangeMatchTask
+    private var followers: [ChangeMatchTask.Follower] = []
+    private(set) var outcomes: [ChangeMatchOutcome] = []
+    /// The indexes of the documents that the shared pass did not rule out, ascending.
+    var candidates: [Int] = []
+    /// The number of candidates that have been dealt with.
+    private(set) var progress = 0
+    /// The number of candidates that were searched and had no hit.
+    private(set) var misses = 0
+    /// The time spent on the job, excluding interruptions.
+    var workTime = Duration.zero
+
+    init(_ query: FollowedQuery, _ task: ChangeMatchTask) {
+        (self.query, self.task) = (query, task)
+    }
+
+    func add(_ follower: ChangeMatchTask.Follower) {
+        followers.append(follower)
+        outcomes.append(ChangeMatchOutcome(task: task.id, follower: follower.id))
+    }
+
+    var isFinished: Bool { progress == candidates.count }
+    var isNextLarge: Bool { task.isLarge(candidates[progress]) }
+
+    /// Searches the next candidate. It remains the next one if the matcher is stopped.
+    func searchNext(_ matcher: inout LineMatcher, scratch hits: inout HitList) {
+        let index = candidates[progress]
+        let position = task.documents[index].position
+        guard isWanted(position) else {
+            progress += 1
+            return
+        }
+        let verdict = query.search(index, of: task, &matcher, into: &hits)
+        defer { if !hits.isEmpty { hits.removeLast() } }
+        if matcher.isStopped { return }
+        if verdict == .unreadable { return skipNext(.unreadable) }
+        if hits.bytes.count > ChangeMatchOutcome.maxHitBytes { return skipNext(.tooLarge) }
+        progress += 1
+        guard verdict == .hit else {
+            misses += 1
+            return
+        }
+        for number in followers.indices where wants(number, position) {
+            outcomes[number].hits.append(0, of: hits)
+            outcomes[number].positions.append(position)
+        }
+    }
+
+    /// Reports that the next candidate could not be searched.
+    func skipNext(_ reason: ChangeMatchOutcome.Unsearched.Reason) {
+        let index = candidates[progress]
+        let position = task.documents[index].position
+        progress += 1
+        let notice = task.withHeader(of: index) {
+            ChangeMatchOutcome.Unsearched(
+                position: position, key: Key(Array($0.key)), version: $0.version, reason: reason)
+        }
+        for number in followers.indices where wants(number, position) {
+            outcomes[number].unsearched.append(notice)
+        }
+    }
+
+    /// Ends the job without searching the remaining candidates.
+    func abandon() {
+        progress = candidates.count
+        for number in outcomes.indices { outcomes[number].failure = ChangeMatcher.notRegistered }
+    }
+
+    /// Ends the outcomes that are full, and returns whether any other needs the document.
+    private func isWanted(_ position: UInt64) -> Bool {
+        var isWanted = false
+        for (number, follower) in followers.enumerated() where wants(number, position) {
+            let maxHits = follower.maxHits - outcomes[number].unsearched.count
+            if outcomes[number].hits.isFull(maxBytes: follower.maxBytes, maxHits: maxHits) {
+                outcomes[number].resumePosition = position
+            } else {
+                isWanted = true
+            }
+        }
+        return isWanted
+    }
+
+    private func wants(_ follower: Int, _ position: UInt64) -> Bool {
+        position >= followers[follower].start && outcomes[follower].resumePosition == nil
+    }
+}

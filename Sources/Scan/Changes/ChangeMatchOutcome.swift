@@ -1,0 +1,40 @@
+package import GrepvineDistCore
+
+/// The result of a `ChangeMatchTask` for one follower. The outcomes of a task may arrive
+/// separately, so that a follower with an expensive pattern delays no other.
+package struct ChangeMatchOutcome: Sendable {
+    /// A document that the follower's query covers, but that could not be searched.
+    package struct Unsearched: Hashable, Sendable {
+        package enum Reason: Sendable {
+            /// The record is corrupt on disk, or this replica lacks a chunk of the collection.
+            case unreadable
+            /// The search of this one document took longer than `ChangeMatcher.timeout`.
+            case timedOut
+            /// The hit is larger than `ChangeMatchOutcome.maxHitBytes`.
+            case tooLarge
+        }
+
+        package let position: UInt64
+        package let key: Key
+        package let version: Version
+        package let reason: Reason
+    }
+
+    package let task: UInt64
+    package let follower: UInt64
+    /// The hits in the order of their documents.
+    package internal(set) var hits = HitList()
+    /// The position of each hit's document.
+    package internal(set) var positions: [UInt64] = []
+    /// The documents that could not be searched, in order.
+    package internal(set) var unsearched: [Unsearched] = []
+    /// The position of the first document that was left out because the outcome is full; nil if
+    /// the outcome covers the whole task.
+    package internal(set) var resumePosition: UInt64?
+    /// The reason that nothing was searched: the follower is not registered, or its query does not
+    /// compile.
+    package internal(set) var failure: String?
+
+    /// The maximum size of one encoded hit. It leaves room in a frame for the preceding hits.
+    package static let maxHitBytes = 12 << 20
+}

@@ -1,0 +1,52 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Access to the documents of a task, for the thread that matches them.
+extension ChangeMatchTask {
+    /// Calls `body` with a view of a document's header and key. Its value must not be read.
+    @inline(__always)
+    func withHeader<Result>(of index: Int, _ body: (RecordView) -> Result) -> Result {
+        let offset = documents[index].offset
+        return copies.withUnsafeBytes {
+            body(RecordView(start: $0.baseAddress.unsafelyUnwrapped + offset))
+        }
+    }
+
+    /// Calls `body` with a document's record, or with nil if it is corrupt on disk.
+    @inline(__always)
+    func withRecord<Result>(of index: Int, _ body: (RecordView?) -> Result) -> Result {
+        guard let location = documents[index].location else { return withHeader(of: index, body) }
+        return withExtendedLifetime(snapshot) { body(record(at: locations[location].record)) }
+    }
+
+    /// Returns the intact record at a location of the snapshot.
+    func record(at location: RecordLocation) -> RecordView? {
+        for segment in snapshot {
+            guard let offset = location.offset(in: segment) else { continue }
+            let record = segment.record(at: offset)
+            return segment.isIntact(record) ? record : nil
+        }
+        return nil
+    }
+
+    /// The stored chunks of a document; empty unless it is a chunked collection.
+    func chunks(of index: Int) -> [Key: RecordLocation] {
+        documents[index].location.map { locations[$0].chunks } ?? [:]
+    }
+
+    /// Returns whether a document is too large to be searched between other followers' hits.
+    func isLarge(_ index: Int) -> Bool {
+        documents[index].location.map { locations[$0].bytes > Self.maxCopiedBytes } ?? false
+    }
+
+    /// Returns whether the task has every chunk that the root of a chunked collection lists.
+    func hasAllChunks(of index: Int, root: RecordView) -> Bool {
+        guard let layout = CollectionTextLayout(.init(root.contentType, Array(root.value)))
+        else { return false }
+        let (key, chunks) = (Key(Array(root.key)), chunks(of: index))
+        return layout.chunkNames(in: layout.indices).allSatisfy {
+            chunks[InternalKey.chunk($0, of: key)] != nil
+        }
+    }
+}

@@ -1,0 +1,124 @@
+package import GrepvineDistCore
+package import GrepvineStorage
+
+/// An instruction from a node to its `ChangeMatcher`. Commands are handled in order.
+package enum ChangeMatchCommand: Sendable {
+    /// Registers the query of a followed grep under an ID that is not in use. The query's paging
+    /// limits, cursor, consistency and required versions are ignored.
+    case follow(UInt64, GrepQuery)
+    /// Releases a follower. Outcomes of its earlier tasks may still arrive.
+    case unfollow(UInt64)
+    /// Produces one `ChangeMatchOutcome` for each follower of the task. To bound the queue, a node
+    /// names a follower in a new task only after the outcome of its previous one has arrived.
+    case match(ChangeMatchTask)
+}
+
+/// Changed documents, and the followers whose queries are to be matched against them.
+///
+/// A task has a fixed cost of some microseconds, so a node should put all followers that are ready
+/// into one task, and start at most one task per `minInterval` unless the previous one was full.
+package struct ChangeMatchTask: Sendable {
+    /// A follower's part in a task.
+    package struct Follower: Sendable {
+        package let id: UInt64
+        /// The position of the first document that concerns the follower.
+        package let start: UInt64
+        /// The number of hits and notices, and the size of the hits, at which the outcome ends. The
+        /// last hit can exceed the size.
+        package let maxHits: Int
+        package let maxBytes: Int
+
+        package init(id: UInt64, start: UInt64, maxHits: Int, maxBytes: Int) {
+            (self.id, self.start) = (id, start)
+            (self.maxHits, self.maxBytes) = (max(1, maxHits), max(1, maxBytes))
+        }
+    }
+
+    struct Document: Sendable {
+        let position: UInt64
+        /// The offset in `copies` of the record, or only of its header and key if it has a
+        /// location.
+        let offset: Int
+        /// The index in `locations`, if the value is read from the snapshot.
+        var location: Int?
+    }
+
+    /// The place of a document in the snapshot.
+    struct Location: Sendable {
+        let record: RecordLocation
+        /// The stored chunks of a chunked collection.
+        var chunks: [Key: RecordLocation] = [:]
+        /// The total size of the record and the chunks.
+        var bytes: Int
+    }
+
+    package let id: UInt64
+    /// The time against which expiry is checked.
+    package let time: WallTime
+    package var followers: [Follower] = []
+    private(set) var documents: [Document] = []
+    private(set) var copies: [UInt8] = []
+    private(set) var locations: [Location] = []
+    private(set) var snapshot: [SegmentSnapshot] = []
+    /// The total size of the documents.
+    package private(set) var bytes = 0
+
+    /// The interval between tasks at which their fixed cost is negligible.
+    package static let minInterval = Duration.milliseconds(2)
+    /// The size of the largest record that is copied. Larger ones need a snapshot, which suspends
+    /// overwriting in place.
+    static let maxCopiedBytes = 64 << 10
+    private static let maxBytes = 1 << 20
+    private static let maxDocuments = 8192
+
+    package init(id: UInt64, time: WallTime) { (self.id, self.time) = (id, time) }
+
+    /// The number of documents.
+    package var count: Int { documents.count }
+    /// Whether the task has no documents, and so need not run.
+    package var isEmpty: Bool { documents.isEmpty }
+    /// Whether further documents belong in another task.
+    package var isFull: Bool { bytes >= Self.maxBytes || documents.count >= Self.maxDocuments }
+
+    /// Adds the current record of a changed key, unless it is deleted, expired or internal. The
+    /// store must not change between the calls for one task.
+    ///
+    /// - Parameter position: The number by which outcomes refer to the document, such as its
+    ///   position in the journal. It must ascend from call to call.
+    package mutating func add(
+        _ record: RecordView, position: UInt64, in store: borrowing RecordStore
+    ) {
+        guard record.isLive(at: time), !record.contentType.isHidden else { return }
+        var document = Document(position: position, offset: copies.count)
+        if record.size <= Self.maxCopiedBytes, !record.isStub, !record.contentType.isChunked {
+            copy(record.encoded)
+            bytes += record.size
+        } else {
+            copy(UnsafeRawBufferPointer(start: record.start, count: record.valueStart))
+            document.location = locations.count
+            locate(record, in: store)
+        }
+        documents.append(document)
+    }
+
+    private mutating func copy(_ bytes: UnsafeRawBufferPointer) {
+        bytes.withMemoryRebound(to: UInt8.self) { copies.append(contentsOf: $0) }
+    }
+
+    private mutating func locate(_ record: RecordView, in store: borrowing RecordStore) {
+        if snapshot.isEmpty { snapshot = store.snapshot() }
+        record.fetch()
+        var location = Location(record: RecordLocation(of: record), bytes: record.size)
+        if record.contentType.isChunked {
+            let collection = Key(Array(record.key))
+            for name in store.chunkNames(of: collection) {
+                let key = InternalKey.chunk(name, of: collection)
+                guard let chunk = store.find(key), !chunk.isTombstone else { continue }
+                location.chunks[key] = RecordLocation(of: chunk)
+                location.bytes += chunk.size
+            }
+        }
+        locations.append(location)
+        bytes += location.bytes
+    }
+}

@@ -1,0 +1,103 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+/// A compiled query, shared by all followers that have registered it.
+final class FollowedQuery {
+    /// The result of searching one document.
+    enum Verdict: Equatable {
+        case noHit
+        case hit
+        case unreadable
+    }
+
+    let query: GrepQuery
+    /// The query's number in the matcher's `PatternSet`.
+    let member: Int
+    var followers = 0
+    /// Whether the last job needed more than one turn, so that the next starts at a lower priority.
+    var isSlow = false
+    /// The job that collects the query's followers and candidates while a task is being filtered.
+    var job: ChangeMatchJob?
+    private let selector: DocumentSelector
+    private let compiled: LineMatcher
+    /// The matcher whose caches are warm; nil while a search uses it.
+    private var idle: LineMatcher?
+
+    init(_ query: GrepQuery, in patterns: inout PatternSet) throws(PatternError) {
+        self.query = query
+        selector = try DocumentSelector(query)
+        compiled = try LineMatcher(query)
+        member = try patterns.insert(query)
+    }
+
+    /// Returns a query without the fields that do not affect the hit of a changed document.
+    static func normalized(_ query: GrepQuery) -> GrepQuery {
+        var query = query
+        (query.limit, query.cursor, query.maxBytes, query.maxReplyBytes) = (nil, nil, nil, nil)
+        (query.atLeast, query.consistency, query.options.searchesAllOwners) = ([], .one, false)
+        query.restriction = query.scope.map { GrepRestriction(onReplicas: $0) }
+        return query
+    }
+
+    /// Returns whether the query covers a document, judging by its header and key.
+    func covers(_ record: RecordView) -> Bool {
+        selector.admits(
+            key: record.key, contentType: record.contentType, written: record.clock.wall)
+            && query.partitions?.contains(record.partition) != false
+    }
+
+    /// Lends out a matcher. A search that interrupts another one of the same query gets a copy.
+    func takeMatcher() -> LineMatcher { idle.take() ?? compiled }
+
+    func putBack(_ matcher: consuming LineMatcher) { idle = matcher }
+
+    /// Searches a document and appends its hit. The verdict is meaningless if the matcher was
+    /// stopped.
+    func search(
+        _ index: Int, of task: ChangeMatchTask, _ matcher: inout LineMatcher,
+        into hits: inout HitList
+    ) -> Verdict {
+        task.withRecord(of: index) { record in
+            guard let record else { return .unreadable }
+            if record.holdsElements {
+                return searchCollection(record, index, of: task, &matcher, into: &hits)
+            }
+            let isHit =
+                matcher.hasMatch(in: record.value.bytes)
+                && matcher.search(
+                    record.value.bytes, key: record.key, version: record.version, after: nil,
+                    hasPassedFilter: true, into: &hits)
+            return isHit ? .hit : .noHit
+        }
+    }
+
+    private func searchCollection(
+        _ record: RecordView, _ index: Int, of task: ChangeMatchTask,
+        _ matcher: inout LineMatcher, into hits: inout HitList
+    ) -> Verdict {
+        if query.selectsEveryDocument {
+            hits.append(key: record.key, version: record.version, matchingLines: 1)
+            return .hit
+        }
+        let chunks = task.chunks(of: index)
+        var locator = RecordLocator(task.snapshot, chunks: chunks)
+        guard !record.contentType.isChunked || task.hasAllChunks(of: index, root: record),
+            let reader = CollectionReader(record, &locator)
+        else { return .unreadable }
+        var candidates: Set<Key>?
+        if let prefilter = matcher.elementPrefilter {
+            candidates = Set(
+                chunks.keys.filter { key in
+                    guard !matcher.pollStop(), let chunk = locator.find(key) else { return false }
+                    return prefilter.next(in: chunk.value, from: 0, to: chunk.valueLength) != nil
+                })
+        }
+        var search = CollectionSearch(reader, query, at: task.time)
+        let hit = search.run(&matcher, &locator, candidates: candidates)
+        guard locator.corruptSegment == nil else { return .unreadable }
+        guard let hit, !matcher.isStopped else { return .noHit }
+        hits.append(hit)
+        return .hit
+    }
+}

@@ -1,0 +1,170 @@
+package import GrepvineDistCore
+
+/// A changing set of queries, with a shared prefilter that finds those that may match a document
+/// (design decision 0111). It never omits a query that has a hit.
+///
+/// Queries with required literals share a `LiteralSetScanner`, and other small patterns share a
+/// `PatternUnion`. The rest, such as inverted searches, are candidates for every document.
+package struct PatternSet: Sendable {
+    /// Literals of which every hit contains one.
+    private struct Requirement {
+        let literals: [[UInt8]]
+        /// Whether the literals come from the JSON path, so that escapes can spell them otherwise.
+        var isJSON = false
+
+        var shortest: Int { literals.lazy.map(\.count).min() ?? 0 }
+
+        /// Whether a collection stores the literals unchanged.
+        var survivesEscaping: Bool {
+            !isJSON && !literals.joined().contains { $0 == 9 || $0 == 10 || $0 == 0x5c }
+        }
+    }
+
+    private struct Member {
+        /// The alternatives for the shared scanner, the one in use first.
+        var requirements: [Requirement]
+        var isInUnion = false
+        /// The candidates without a hit since the last review.
+        var misses = 0
+    }
+
+    private var members: [Member?] = []
+    private var unions: [PatternUnion] = []
+    private var scanner = LiteralSetScanner([])
+    /// Whether `scanner` and the lists below predate a change of `members`.
+    private var isStale = false
+    /// The members that are candidates for every string, for every string with a backslash, and
+    /// for every collection.
+    private var unfiltered: [Int] = []
+    private var unfilteredWithEscapes: [Int] = []
+    private var unfilteredInCollections: [Int] = []
+    /// The number of documents so far, and for each member the last for which it was a candidate.
+    private var documents = 0
+    private var lastDocuments: [Int] = []
+
+    /// The number of documents between reviews of the literals in use.
+    private static let reviewInterval = 4096
+    /// The number of misses in one interval at which a member tries its next literals.
+    private static let maxMisses = reviewInterval / 32
+
+    package init() {}
+
+    /// The numbers of all members.
+    package var all: [Int] { members.indices.filter { members[$0] != nil } }
+
+    /// Adds a query and returns its number, which is the lowest one not in use.
+    package mutating func insert(_ query: GrepQuery) throws(PatternError) -> Int {
+        let syntax = try PatternParser.syntax(of: query)
+        var member = Member(requirements: Self.requirements(of: query, syntax))
+        let number = members.firstIndex { $0 == nil } ?? members.count
+        if number == members.count {
+            members.append(nil)
+            lastDocuments.append(0)
+        }
+        let positions = syntax.positions(upTo: PatternUnion.maxPositions + 1)
+        if member.requirements.isEmpty, query.requiresMatchingLine,
+            (1...PatternUnion.maxPositions).contains(positions)
+        {
+            let open = unions.firstIndex { $0.members.count < PatternUnion.maxMembers }
+            if open == nil { unions.append(PatternUnion()) }
+            unions[open ?? unions.count - 1].insert(number, syntax)
+            member.isInUnion = true
+        }
+        (members[number], isStale) = (member, true)
+        return number
+    }
+
+    package mutating func remove(_ member: Int) {
+        (members[member], isStale) = (nil, true)
+        for index in unions.indices { unions[index].remove(member) }
+        unions.removeAll { $0.members.isEmpty }
+    }
+
+    /// Records that a member had no hit in some documents for which it was a candidate.
+    package mutating func addMisses(_ count: Int, of member: Int) {
+        members[member]?.misses += count
+    }
+
+    /// Sets `candidates` to the members that may match a string.
+    package mutating func findCandidates(
+        in text: UnsafeRawBufferPointer, _ candidates: inout [Int]
+    ) {
+        beginDocument(&candidates)
+        guard unsafe scan(text, &candidates) else {
+            candidates = all
+            return
+        }
+        if !unfiltered.isEmpty { candidates += unfiltered }
+        if !unfilteredWithEscapes.isEmpty, unsafe text.contains(0x5c) {
+            candidates += unfilteredWithEscapes.filter { lastDocuments[$0] != documents }
+        }
+        for index in unions.indices where unsafe unions[index].mayMatch(text) {
+            candidates += unions[index].members
+        }
+    }
+
+    /// Sets `candidates` to the members that may match a collection, given its stored records.
+    package mutating func findCandidates(
+        inEscaped parts: [UnsafeRawBufferPointer], _ candidates: inout [Int]
+    ) {
+        beginDocument(&candidates)
+        for index in unsafe parts.indices {
+            guard unsafe scan(parts[index], &candidates) else {
+                candidates = all
+                return
+            }
+        }
+        for member in unfilteredInCollections where lastDocuments[member] != documents {
+            candidates.append(member)
+        }
+    }
+
+    private mutating func beginDocument(_ candidates: inout [Int]) {
+        if !candidates.isEmpty { candidates.removeAll(keepingCapacity: true) }
+        documents += 1
+        if documents % Self.reviewInterval == 0 { review() }
+        if isStale { rebuild() }
+    }
+
+    private mutating func scan(_ text: UnsafeRawBufferPointer, _ candidates: inout [Int]) -> Bool {
+        unsafe scanner.scan(text, number: documents, &lastDocuments, into: &candidates)
+    }
+
+    /// Replaces the literals that are common in the documents with a member's next ones.
+    private mutating func review() {
+        for number in members.indices {
+            guard var member = members[number] else { continue }
+            if member.misses > Self.maxMisses, member.requirements.count > 1 {
+                member.requirements.append(member.requirements.removeFirst())
+                isStale = true
+            }
+            member.misses = 0
+            members[number] = member
+        }
+    }
+
+    private mutating func rebuild() {
+        isStale = false
+        (unfiltered, unfilteredWithEscapes, unfilteredInCollections) = ([], [], [])
+        var literals: [(bytes: [UInt8], owner: Int)] = []
+        for case (let number, let member?) in members.enumerated() {
+            let requirement = member.requirements.first
+            if requirement?.survivesEscaping != true { unfilteredInCollections.append(number) }
+            if requirement?.isJSON == true { unfilteredWithEscapes.append(number) }
+            if requirement == nil, !member.isInUnion { unfiltered.append(number) }
+            for bytes in requirement?.literals ?? [] { literals.append((bytes, number)) }
+        }
+        scanner = LiteralSetScanner(literals)
+    }
+
+    /// Returns the requirements that the shared scanner can use, those with long literals first.
+    private static func requirements(of query: GrepQuery, _ syntax: RegexAST) -> [Requirement] {
+        let lists = query.requiresMatchingLine ? RequiredLiterals(syntax).choices : []
+        let ofPattern = lists.map { Requirement(literals: $0.map(\.bytes)) }
+        let ofPath = query.requiredJSONStrings.map { Requirement(literals: $0, isJSON: true) }
+        return (ofPattern + ofPath).filter { $0.shortest >= LiteralSetScanner.minLength }.sorted {
+            min($0.shortest, LiteralSetScanner.idealLength)
+                > min($1.shortest, LiteralSetScanner.idealLength)
+        }
+    }
+}
