@@ -103,6 +103,8 @@ public struct NodeConfiguration: Sendable {
     /// The engine that runs scripts. If nil (the default), scripts are rejected.
     /// `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
     public var scriptEngine: NodeScriptEngine?
+    /// The files that the HTTP port serves below `/ui/`, by name. Only the executable has any.
+    package var webConsoleFiles: [String: [UInt8]] = [:]
     /// A deliberate bug, used to verify that the simulator's checks detect it.
     package var plantedBug: PlantedBug?
     /// The settings that `config show` prints for a running node, in order.

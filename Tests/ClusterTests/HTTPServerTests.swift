@@ -68,6 +68,7 @@ extension ClusterTests {
                 }
                 let healthy = try cluster.http(1, "/v1/status").body
                 #expect(healthy.ranges(of: #""keys":0"#).count == 3)
+                #expect(healthy.ranges(of: #""activity":"#).count == 3)
                 cluster.pause(2)
                 let (status, body) = try ProcessCluster.http(
                     port: cluster.plans[0].httpPort, "/v1/status", timeout: .seconds(15))

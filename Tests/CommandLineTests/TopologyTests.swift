@@ -1,3 +1,4 @@
+import Foundation
 import GrepvineDistCore
 import GrepvineFrontends
 import Testing
@@ -67,6 +68,19 @@ struct TopologyTests {
         #expect(formatter.previewText().contains("512 moves, which copy about 2.0 MiB"))
         #expect(formatter.json.contains(#""partitions":256,"targetPartitions":768"#))
         #expect(TopologyFormatter(Self.report(Self.three)).json.contains(#""moving":false"#))
+    }
+
+    @Test("the owners and moves of a report add up to each member's shares")
+    func owners() throws {
+        struct Report: Decodable {
+            struct Move: Decodable { let from: Int, to: Int, joint: Bool }
+            let owners: [[Int]], moves: [Move]
+        }
+        let text = TopologyFormatter(Self.report(Self.joining(moves: 256))).json(listsOwners: true)
+        let report = try JSONDecoder().decode(Report.self, from: Data(text.utf8))
+        #expect(report.owners.count == 1024 && report.owners.allSatisfy { $0.count == 3 })
+        #expect(report.owners.count { $0.contains(3) } == 256 && report.moves.count == 512)
+        #expect(report.moves.allSatisfy { $0.from < 3 && $0.to == 3 && !$0.joint })
     }
 
     @Test("progress has the rate and the time left, or the obstacle")

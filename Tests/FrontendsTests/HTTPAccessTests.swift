@@ -17,7 +17,7 @@ struct HTTPAccessTests {
         return String(decoding: text, as: UTF8.self)
     }
 
-    @Test("every route but the probes refuses missing, wrong, expired and revoked credentials (U1)")
+    @Test("every route of the API refuses missing, wrong, expired and revoked credentials (U1)")
     func everyRouteHasARule() throws {
         let node = try SecureTestNode()
         let powerless = "Bearer " + (try node.token([]))
@@ -25,7 +25,7 @@ struct HTTPAccessTests {
             try node.invalidTokens().map { "Bearer " + $0 }
             + [nil, "Bearer x", "Digest x", "Basic !", Self.basic("ann:wrong")]
         let http = TestHTTPClient(node.test)
-        for route in HTTPRoute.table {
+        for route in HTTPRoute.table where route.path != "/" && !route.path.hasPrefix("/ui") {
             guard !["/livez", "/readyz"].contains(route.path) else {
                 #expect(http.get(route.path).body == "ok\n")
                 continue

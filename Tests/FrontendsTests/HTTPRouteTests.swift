@@ -22,7 +22,7 @@ struct HTTPRouteTests {
         let test = TestNode()
         let paths = Self.members(
             try Self.json(TestHTTPClient(test).get("/v1/openapi.json"))["paths"])
-        #expect(Set(paths.keys) == Set(HTTPRoute.table.map(\.path)))
+        #expect(Set(paths.keys) == Set(HTTPRoute.table.filter(\.isInOpenAPI).map(\.path)))
         for (path, item) in paths {
             for method in OpenAPIDocument.methods {
                 let target = path.replacing(/\{\w+\}/, with: "0123456789abcdef")
@@ -45,7 +45,8 @@ struct HTTPRouteTests {
     @Test("every route has a unique name and describes its placeholder and its body")
     func table() {
         #expect(Set(HTTPRoute.table.map(\.name)).count == HTTPRoute.table.count)
-        for route in HTTPRoute.table where OpenAPIDocument.methods.contains(route.method) {
+        for route in HTTPRoute.table
+        where route.isInOpenAPI && OpenAPIDocument.methods.contains(route.method) {
             let described = route.parameters.filter { $0.location == .path }.map { "{\($0.name)}" }
             #expect(route.path.matches(of: /\{\w+\}/).map { String($0.output) } == described)
             let ignoresBody = if case .none = route.body { true } else { false }

@@ -54,7 +54,7 @@ struct HTTPSessionTests {
     }
 
     static let rejections: [RejectionCase] = [
-        .get("/", 404, "not-found", "unknown path /; valid paths are /livez"),
+        .get("/x", 404, "not-found", "unknown path /x; valid paths are /livez"),
         .get("/livez/", 404, "not-found", "unknown path /livez/"),
         .get("/v1/grep", 400, "bad-request", "pattern is required"),
         .get(RejectionCase.grep + "(", 400, "bad-pattern", "unclosed group"),

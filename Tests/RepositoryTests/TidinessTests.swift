@@ -41,7 +41,7 @@ struct TidinessTests {
 
     @Test("no line is longer than 100 columns")
     func shortLines() {
-        let code: Set = ["swift", "c", "h", "sh", "py"]
+        let code: Set = ["swift", "c", "h", "sh", "py", "js", "css", "html"]
         let found = violations(in: Repository.files.filter { code.contains($0.fileExtension) }) {
             // Check the byte count first, because it is cheap. The formatter allows a trailing
             // comma in column 101.

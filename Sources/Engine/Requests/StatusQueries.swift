@@ -57,13 +57,26 @@ extension Node {
 
     mutating func report(_ report: StatusQueries.Report) -> Response {
         switch report {
-        case .health: return .health(health)
+        case .health:
+            var report = health
+            report.activity = activity
+            return .health(report)
         case .repair:
             return topology == nil ? .failure(notReadyFailure) : .repair(repairReport(of: nil))
         case .settings:
             let certificate = context.metrics.tls?.reports(at: context.now) ?? []
             return .settings(context.flags.reports(in: topology) + certificate)
         }
+    }
+
+    private var activity: NodeActivity {
+        var activity = NodeActivity()
+        let uptime = context.now.wall - context.metrics.started
+        activity.uptimeMilliseconds = max(0, Int(clamping: uptime.wholeMilliseconds))
+        activity.reads = Int(clamping: context.metrics.hits + context.metrics.misses)
+        activity.writes = Int(clamping: context.metrics.writes + context.metrics.atomicCommands)
+        activity.greps = Int(clamping: context.metrics.grep.greps)
+        return activity
     }
 }
 

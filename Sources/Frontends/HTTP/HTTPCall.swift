@@ -23,6 +23,8 @@ struct HTTPCall {
     var hasYielded = false
     /// The span of a traced request.
     var span: OpenSpan?
+    /// The policy of the response. Only the page of the web console has another than the default.
+    var contentSecurityPolicy = HTTPHeader.sandboxPolicy
 
     /// The number of the latest request passed to the node.
     private(set) var lastNumber: UInt64
@@ -181,7 +183,7 @@ extension HTTPCall {
         self.status = status
         // Without chunked encoding, only closing the connection can mark the end of a stream.
         keepsAlive = canKeepAlive && (length != nil || request.acceptsChunkedEncoding)
-        var headers = headers + HTTPHeader.common(requestID: id)
+        var headers = headers + HTTPHeader.common(requestID: id, policy: contentSecurityPolicy)
         if keepsAlive, !request.acceptsChunkedEncoding {
             headers.append(HTTPHeader("connection", "keep-alive"))
         }
@@ -194,11 +196,13 @@ extension HTTPCall {
 extension HTTPHeader {
     static func contentType(_ type: String) -> HTTPHeader { HTTPHeader("content-type", type) }
 
+    static let sandboxPolicy = "default-src 'none'; sandbox"
+
     /// The headers of every response. They keep a browser from running a stored value as a page.
-    static func common(requestID: String) -> [HTTPHeader] {
+    static func common(requestID: String, policy: String = sandboxPolicy) -> [HTTPHeader] {
         [
             HTTPHeader("x-request-id", requestID), HTTPHeader("x-content-type-options", "nosniff"),
-            HTTPHeader("content-security-policy", "default-src 'none'; sandbox"),
+            HTTPHeader("content-security-policy", policy),
         ]
     }
 }

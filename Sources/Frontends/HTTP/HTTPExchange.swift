@@ -50,7 +50,7 @@ final class HTTPExchange {
     func resolve(in table: [HTTPRoute]) throws(HTTPProblem) -> HTTPRoute {
         let (route, argument) = try HTTPRoute.matching(call.request, in: table)
         (self.route, call.pathArgument) = (route, argument)
-        // A browser adds this header to every such request. The node serves no page of its own, and
+        // A browser adds this header to every such request. The web console changes nothing, and
         // comparing the header with Host would not stop DNS rebinding.
         guard route.changesData, call.request.header("origin") != nil else { return route }
         throw HTTPProblem(403, "cross-origin", "a request with an Origin header cannot change data")

@@ -15,8 +15,19 @@ extension HTTPRoute {
         HTTPRoute(
             method: "GET", path: "/v1/topology", name: "getTopology",
             summary: "Show the members, their shares of the data and the moves left",
-            permission: .checkedByHandler, responses: [.json(200, "The topology.", topologySchema)],
-            handler: { _ in ReportHandler(request: .topologyReport(after: nil)) }),
+            permission: .checkedByHandler,
+            parameters: [
+                .query(
+                    "owners", .enumeration(["true", "false"]),
+                    "Whether to list the owners of every partition and the moves.")
+            ], responses: [.json(200, "The topology.", topologySchema)],
+            handler: { (call) throws(HTTPProblem) in
+                let owners = call.text("owners") ?? "false"
+                guard let listsOwners = Bool(owners) else {
+                    throw .badRequest("owners must be true or false")
+                }
+                return ReportHandler(request: .topologyReport(after: nil), listsOwners: listsOwners)
+            }),
         HTTPRoute(
             method: "GET", path: "/v1/explain/{key}", name: "explainKey",
             summary: "Show the slot, partition, owners and routing of a key",
@@ -26,24 +37,39 @@ extension HTTPRoute {
             handler: { ReportHandler(request: .explain(Key($0.pathArgument))) }),
     ]
 
-    private static func members(with further: [String: OpenAPISchema]) -> OpenAPISchema {
+    private static func members(
+        with further: [String: OpenAPISchema], optional: [String: OpenAPISchema] = [:]
+    ) -> OpenAPISchema {
         let common: [String: OpenAPISchema] = [
             "name": .string, "state": .string, "address": .string,
         ]
-        return .array(of: .object(common.merging(further) { $1 }))
+        return .array(of: .object(common.merging(further) { $1 }, optional: optional))
     }
 
     private static let statusSchema = OpenAPISchema.object([
         "healthy": .boolean, "problems": .array(of: .string), "warnings": .array(of: .string),
-        "members": members(with: ["problem": .string.orNull, "recovering": .integer]),
+        "members": members(
+            with: ["problem": .string.orNull, "recovering": .integer],
+            optional: ["activity": activitySchema]),
     ])
 
-    private static let topologySchema = OpenAPISchema.object([
-        "cluster": .string, "epoch": .integer, "replicas": .integer, "moving": .boolean,
-        "remainingMoves": .integer, "remainingBytes": .integer, "obstacles": .array(of: .string),
-        "members": members(with: ["partitions": .integer, "targetPartitions": .integer]),
-        "waiting": .array(of: .object(["name": .string, "address": .string, "reason": .string])),
+    private static let activitySchema = OpenAPISchema.object([
+        "uptimeMilliseconds": .integer, "reads": .integer, "writes": .integer, "greps": .integer,
     ])
+
+    private static let moveSchema = OpenAPISchema.object([
+        "partition": .integer, "from": .integer.orNull, "to": .integer.orNull, "joint": .boolean,
+    ])
+
+    private static let topologySchema = OpenAPISchema.object(
+        [
+            "cluster": .string, "epoch": .integer, "replicas": .integer, "moving": .boolean,
+            "remainingMoves": .integer, "remainingBytes": .integer,
+            "obstacles": .array(of: .string),
+            "members": members(with: ["partitions": .integer, "targetPartitions": .integer]),
+            "waiting": .array(
+                of: .object(["name": .string, "address": .string, "reason": .string])),
+        ], optional: ["owners": .array(of: .array(of: .integer)), "moves": .array(of: moveSchema)])
 
     private static let placementSchema = OpenAPISchema.object([
         "key": .object(optional: ["text": .string, "bytes": .string]), "slot": .integer,
@@ -55,6 +81,7 @@ extension HTTPRoute {
 /// Returns the node's response to one request, which needs the same permission as over RPC.
 private struct ReportHandler: HTTPHandler {
     let request: Request
+    var listsOwners = false
 
     func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
@@ -70,7 +97,7 @@ private struct ReportHandler: HTTPHandler {
     ) throws(HTTPProblem) {
         switch response {
         case .topologyReport(let report):
-            call.respond(json: TopologyFormatter(report).json, &output)
+            call.respond(json: TopologyFormatter(report).json(listsOwners: listsOwners), &output)
         case .explanation(let placement): call.respond(json: placement.json, &output)
         default: throw HTTPProblem(unexpected: response)
         }

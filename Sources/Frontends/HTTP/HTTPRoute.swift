@@ -39,6 +39,8 @@ struct HTTPRoute: Sendable {
     var waitsForCapacity = false
     /// Whether the session refuses query parameters that are unknown or repeated.
     var checksQuery = true
+    /// False for a route that is not part of the API.
+    var isInOpenAPI = true
     var parameters: [OpenAPIParameter] = []
     /// The schema of the request body for each media type.
     var requestBody: [String: OpenAPISchema] = [:]
@@ -56,6 +58,7 @@ struct HTTPRoute: Sendable {
         cluster,
         description,
         ingest,
+        console,
     ].flatMap { $0 }
 
     var changesData: Bool { !isReadOnly && !["GET", "HEAD", "PROPFIND"].contains(method) }

@@ -26,7 +26,7 @@ struct OpenAPIDocument: HTTPHandler {
 
     private static func text(allowsAnonymous: Bool) -> [UInt8] {
         var paths: [String: [String: JSONValue]] = [:]
-        for route in HTTPRoute.table where methods.contains(route.method) {
+        for route in HTTPRoute.table where route.isInOpenAPI && methods.contains(route.method) {
             paths[route.path, default: [:]][route.method.lowercased()] = route.operation(
                 isHead: false)
             if route.method == "GET" { paths[route.path]?["head"] = route.operation(isHead: true) }

@@ -160,6 +160,14 @@ extension ClusterHealth.MemberHealth {
             json.member("memory", health.memory)
             json.member("memoryLimit", health.memoryLimit)
         }
+        if let activity = health?.activity {
+            json.object("activity") { json in
+                json.member("uptimeMilliseconds", activity.uptimeMilliseconds)
+                json.member("reads", activity.reads)
+                json.member("writes", activity.writes)
+                json.member("greps", activity.greps)
+            }
+        }
         if let repair {
             json.member("hints", repair.hints)
             json.member("lastSyncMilliseconds", repair.maxTimeSinceInSync?.wholeMilliseconds)

@@ -39,7 +39,9 @@ package struct TopologyFormatter {
     /// An estimate of the bytes that have yet to be copied.
     package var remainingBytes: Int { rows.map(\.incoming).reduce(0, +) * report.partitionBytes }
 
-    package var json: String {
+    package var json: String { json(listsOwners: false) }
+
+    package func json(listsOwners: Bool) -> String {
         JSONWriter.line { json in
             json.member("cluster", topology.cluster)
             json.member("epoch", topology.epoch)
@@ -57,6 +59,33 @@ package struct TopologyFormatter {
                 json.member("address", "\(node.address)")
                 json.member("admission", node.admission.rawValue)
                 json.member("reason", node.reason)
+            }
+            if listsOwners { writeOwners(to: &json) }
+        }
+    }
+
+    /// Writes the established owners of every partition, and the current or next move of those
+    /// that have one. Both name a member by its index in `rows`.
+    private func writeOwners(to json: inout JSONWriter) {
+        let indexes = Dictionary(uniqueKeysWithValues: zip(rows.map(\.member.id), rows.indices))
+        json.array("owners") { json in
+            for partition in Partition.all {
+                let owners = topology.establishedOwners(of: partition).compactMap { indexes[$0] }
+                json.array { json in
+                    for owner in owners { json.value(owner) }
+                }
+            }
+        }
+        json.array("moves") { json in
+            for partition in Partition.all {
+                let joint = topology.move(of: partition)
+                guard let move = joint ?? topology.nextMove(of: partition) else { continue }
+                json.object { json in
+                    json.member("partition", Int(partition.number))
+                    json.member("from", move.source.flatMap { indexes[$0] })
+                    json.member("to", move.destination.flatMap { indexes[$0] })
+                    json.member("joint", joint != nil)
+                }
             }
         }
     }

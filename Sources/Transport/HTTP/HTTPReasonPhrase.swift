@@ -6,9 +6,8 @@ package enum HTTPReasonPhrase {
 
     private static let phrases: [Int: String] = [
         200: "OK", 201: "Created", 202: "Accepted", 204: "No Content", 206: "Partial Content",
-        207: "Multi-Status", 304: "Not Modified", 400: "Bad Request", 401: "Unauthorized",
-        403: "Forbidden",
-        404: "Not Found",
+        207: "Multi-Status", 302: "Found", 304: "Not Modified", 400: "Bad Request",
+        401: "Unauthorized", 403: "Forbidden", 404: "Not Found",
         405: "Method Not Allowed", 408: "Request Timeout", 409: "Conflict",
         412: "Precondition Failed", 413: "Content Too Large", 415: "Unsupported Media Type",
         416: "Range Not Satisfiable", 417: "Expectation Failed", 422: "Unprocessable Content",

@@ -175,10 +175,13 @@ enum DevCluster {
             server += " --tls-dir \(directory)"
             more = secureExamples(first, flags: server, directory).joined(separator: "\n  ")
         }
+        let site = Address(host: first.address.host, port: first.httpPort)
+        let scheme = directory == nil ? "http" : "https"
+        let console = first.httpPort == 0 ? "" : "\nWeb console: \(scheme)://\(site)/ui/\n"
         return """
             \(servers.count) nodes:
             \(lines.joined(separator: "\n"))
-
+            \(console)
             Try these in another terminal:
               grepvine set greeting hello\(server)
               grepvine load /usr/share/doc\(server)

@@ -54,6 +54,7 @@ extension ServerConfiguration {
         isFromFlags = true
         node.commit = buildCommit()
         node.scriptEngine = values.text("scripting") == "on" ? .lua : nil
+        node.webConsoleFiles = WebConsole.files
         node.use(gossipPreset: values.text("gossip-preset"))
         for setting in values.settings {
             guard let text = values.optionalText(setting.flag) else { continue }

@@ -138,7 +138,7 @@ enum MessageCorpus {
                 KeyPlacement(
                     key: "k", slot: Slot(of: "k"), partition: Partition(of: "k"), epoch: 4,
                     owners: statuses, route: "reads go to n1")),
-            .health(NodeHealth()), .health(health),
+            .health(NodeHealth()), .health(health), .health(memberHealth),
             .settings([]), .keyring(keyrings), .repair(RepairReport()), .repair(repair),
             .topologyReport(topologyReport), .stopCheck(reasons: []), .stopCheck(reasons: ["no"]),
             .ingested(IngestResult(stored: 2, rejected: 1, errors: [ingestError])),
@@ -186,6 +186,14 @@ enum MessageCorpus {
         (health.problem, health.evicts) = ("recovering 3 partitions", true)
         (health.keys, health.memory, health.memoryLimit) = (7, 1 << 40, 1 << 41)
         return health
+    }()
+
+    static let memberHealth: NodeHealth = {
+        var (report, activity) = (health, NodeActivity())
+        (activity.uptimeMilliseconds, activity.reads) = (1 << 35, 2)
+        (activity.writes, activity.greps) = (3, 4)
+        report.activity = activity
+        return report
     }()
 
     static let chaos: ChaosReport = {

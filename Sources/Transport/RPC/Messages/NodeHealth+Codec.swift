@@ -2,24 +2,37 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ condition: NodeHealth) {
-        writeArray(count: 5)
+        writeArray(count: condition.activity == nil ? 5 : 9)
         if let complaint = condition.problem { write(complaint) } else { writeNil() }
         write(count: condition.keys)
         write(count: condition.memory)
         write(optional: condition.memoryLimit)
         write(condition.evicts)
+        guard let activity = condition.activity else { return }
+        write(count: activity.uptimeMilliseconds)
+        write(count: activity.reads)
+        write(count: activity.writes)
+        write(count: activity.greps)
     }
 }
 
 extension MsgpackReader {
     package mutating func readNodeCondition() throws(MsgpackError) -> NodeHealth {
-        try enterArray(5)
+        let count = try readArrayCount()
+        guard count == 5 || count == 9 else { throw .invalid("an array of 5 or 9 elements") }
         var condition = NodeHealth()
         if try !readNilIfPresent() { condition.problem = try readString() }
         condition.keys = try readCount()
         condition.memory = try readCount()
         condition.memoryLimit = try readOptionalCount()
         condition.evicts = try readBool()
+        guard count == 9 else { return condition }
+        var activity = NodeActivity()
+        activity.uptimeMilliseconds = try readCount()
+        activity.reads = try readCount()
+        activity.writes = try readCount()
+        activity.greps = try readCount()
+        condition.activity = activity
         return condition
     }
 }

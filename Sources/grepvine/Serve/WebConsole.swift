@@ -1,0 +1,12 @@
+import CWebConsole
+
+/// The web console that is compiled into the executable (design decision 0113).
+enum WebConsole {
+    /// The contents of each file by name. All nodes of the process share them.
+    static let files = [String: [UInt8]](
+        uniqueKeysWithValues: (0..<grepvine_console_file_count()).map { index in
+            let file = grepvine_console_file_at(index)
+            let bytes = UnsafeBufferPointer(start: file.bytes, count: file.size)
+            return (String(cString: file.name), Array(bytes))
+        })
+}
