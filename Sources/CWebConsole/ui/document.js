@@ -1,0 +1,177 @@
+// The document view: one page of a value as lines or as a hex dump, with its metadata.
+import { encode, getJSON, request } from "./api.js";
+import { badge, emptyState, errorNotice, fill, h, notice, setTitle } from "./dom.js";
+import { duration, number, sentence, size } from "./format.js";
+import { addressOf, readQuery } from "./query.js";
+import { Key, highlight } from "./text.js";
+import * as value from "./value.js";
+
+const maxLineBytes = 4000;
+/** The lines that a page shows before the line that the address names. */
+const leadingLines = 100;
+
+const fact = (name, ...content) => h("div", h("dt", name), h("dd", content));
+const equal = (a, b) => a.length === b.length && a.every((byte, index) => byte === b[index]);
+
+function hexRow(bytes, offset) {
+  const hex = (n, width) => n.toString(16).padStart(width, "0");
+  const pairs = Array.from(bytes, (byte) => hex(byte, 2)).join(" ").padEnd(47);
+  const text = String.fromCharCode(...bytes.map((n) => (n >= 0x20 && n < 0x7f ? n : 0x2e)));
+  return h(".line", h("span.number", hex(offset, 8)), h("code", `${pairs}  ${text}`));
+}
+
+class DocumentView {
+  facts = h("dl.facts");
+  actions = h(".actions");
+  body = h("div");
+
+  constructor(root, parameters, signal) {
+    const integer = (name) => {
+      const given = Number(parameters.get(name) ?? NaN);
+      return Number.isSafeInteger(given) && given >= 0 ? given : null;
+    };
+    this.key = new Key({ key: parameters.get("key"), key_bytes: parameters.get("key_bytes") });
+    this.query = readQuery(parameters);
+    /** The match to show, as a line number and a byte offset, and the start of the page. */
+    this.target = { line: integer("line"), offset: integer("offset") };
+    this.from = integer("from");
+    this.signal = signal;
+    setTitle(this.key.name);
+    const back = h("a.back", { href: addressOf(this.query) }, this.query.q ? "Results" : "Keys");
+    fill(root, back, h(".title", h("h1.key", this.key.label()), this.actions), this.facts,
+      this.body);
+  }
+
+  async load() {
+    try {
+      const head = await value.readBytes(this.key, 0, this.signal);
+      this.showFacts(head);
+      this.showOwners();
+      if (head.size === 0) fill(this.body, emptyState("Empty value", "The value has no bytes."));
+      else if (head.bytes?.includes(0)) await this.showBytes(head);
+      else await this.showLines(head);
+      this.body.querySelector(".target")?.scrollIntoView({ block: "center" });
+    } catch (error) {
+      const absent = emptyState("No such key", "It may have been deleted, or have expired.");
+      fill(this.body, error.status === 404 ? absent : errorNotice(error, () => this.load()));
+    }
+  }
+
+  showFacts({ collection, type, size: bytes, version, ttl, mayBeStale }) {
+    if (collection) return fill(this.facts, fact("Type", collection));
+    fill(this.facts,
+      type && fact("Type", type),
+      fact("Size", size(bytes)),
+      fact("Expires", ttl === null ? "never" : `in ${duration(ttl)}`),
+      fact("Version", h("code", version), mayBeStale && [" ", badge("warning", "May be stale")]));
+    fill(this.actions, h("button", { type: "button", onclick: () => this.download() }, "Download"));
+  }
+
+  async showOwners() {
+    const owners = h("dd.owners");
+    this.facts.append(h("div", h("dt", "Owners"), owners));
+    try {
+      const placement = await getJSON(`explain/${encode(this.key.bytes)}`, this.signal);
+      fill(owners, placement.owners.map(({ name, state }) =>
+        state === "alive" ? badge("good", name) : badge("bad", `${name}: ${state}`)));
+      owners.parentNode.before(fact("Partition", placement.partition));
+    } catch (error) {
+      fill(owners, error.status === 403 ? "not permitted" : error.message);
+    }
+  }
+
+  async download() {
+    try {
+      const response = await request(value.valuePath(this.key), { signal: this.signal });
+      // With this type, the browser can only save the value, and never shows it as a page.
+      const file = new Blob([await response.arrayBuffer()], { type: "application/octet-stream" });
+      const href = URL.createObjectURL(file);
+      h("a", { href, download: this.key.name.split("/").at(-1) || "value" }).click();
+      setTimeout(() => URL.revokeObjectURL(href), 10_000);
+    } catch (error) {
+      this.body.prepend(errorNotice(error));
+    }
+  }
+
+  /** Shows rows in a card. `earlier` and `later` are the starts of the adjacent pages, or null. */
+  showPage(caption, rows, earlier, later, ...notices) {
+    const link = (text, from) => from !== null && h("a.button", {
+      href: addressOf(this.query, { ...this.key.parameters, ...this.target, from }),
+    }, text);
+    const links = () => [link("Previous", earlier), link("Next", later)];
+    fill(this.body, notices,
+      h(".card.document", h("header", h("span.note", caption), h("span.actions", links())), rows),
+      h("nav.pager", { "aria-label": "Pages of the document" }, links()));
+  }
+
+  async showBytes(head) {
+    const { bytesPerPage } = value;
+    const wanted = Math.min(this.from ?? this.target.offset ?? 0, head.size - 1);
+    const start = wanted - (wanted % bytesPerPage);
+    const { bytes } = start ? await value.readBytes(this.key, start, this.signal) : head;
+    const rows = [];
+    for (let at = 0; at < bytes.length; at += 16) {
+      rows.push(hexRow(bytes.subarray(at, at + 16), start + at));
+    }
+    if (this.target.offset !== null) {
+      rows[Math.floor((this.target.offset - start) / 16)]?.classList.add("target");
+    }
+    const end = start + bytes.length;
+    this.showPage(`Binary value, bytes ${number(start)}–${number(end - 1)}`,
+      h(".lines.hex", { tabindex: 0 }, rows),
+      start ? start - bytesPerPage : null, end < head.size ? end : null);
+  }
+
+  async showLines({ collection }) {
+    const { key, query, signal, target } = this;
+    const read = (first) => collection
+      ? value.readElements(key, first, query, signal) : value.readLines(key, first, signal);
+    let first = Math.max(1, this.from ?? (target.line ?? 0) - leadingLines);
+    let page = await read(first);
+    // Long lines can fill the page before it reaches the match.
+    if (this.from === null && page.hasMore && first + page.lines.length <= target.line) {
+      page = await read(first = target.line);
+    }
+    const { lines, total, hasMore } = page;
+    const last = first + lines.length - 1;
+    const warning = await this.markMatches(lines, first, last);
+    const rows = lines.map(({ number: line, bytes, matches = [], isPartial }) =>
+      h(`.line.${line === target.line ? "target" : ""}`, h("span.number", line),
+        h("code", highlight(bytes, matches, maxLineBytes),
+          isPartial && h("span.omitted", "and more"))));
+    const caption = !lines.length ? `The document has no line ${number(first)}`
+      : `${collection ? "Elements" : "Lines"} ${number(first)}–${number(last)}`
+        + (total ? ` of ${number(total)}` : "");
+    this.showPage(caption, h(".lines", rows),
+      first > 1 ? Math.max(1, first - value.linesPerPage) : null, hasMore ? last + 1 : null,
+      warning);
+  }
+
+  /** Adds the matches of the query to the lines. Returns a notice if the search fails. */
+  async markMatches(lines, first, last) {
+    if (!this.query.q || !lines.length) return null;
+    try {
+      for (const match of await value.readMatches(this.key, this.query, first, last, this.signal)) {
+        const line = lines.find(({ number }) => number === match.number);
+        // The value may have changed between the two requests.
+        if (line?.isPartial || (line && equal(line.bytes, match.bytes))) {
+          Object.assign(line, match, { isPartial: false });
+        }
+      }
+      return null;
+    } catch (error) {
+      return notice("warning", "Matches are not marked.", sentence(error.message));
+    }
+  }
+}
+
+export function showDocument(root, parameters, signal) {
+  const base64 = /^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+  if (!base64.test(parameters.get("key_bytes") ?? "")) {
+    fill(root, emptyState("Invalid address", "The key in this address is not Base64."));
+  } else if ([".", ".."].includes(parameters.get("key"))) {
+    fill(root, emptyState("This key cannot be shown", "Browsers remove . and .. from a path."));
+  } else {
+    new DocumentView(root, parameters, signal).load();
+  }
+}

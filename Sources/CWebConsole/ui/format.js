@@ -1,0 +1,26 @@
+// Text forms of numbers, sizes and times.
+
+export const number = (value) => value.toLocaleString("en");
+
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+export const rate = (value) => number(value < 10 ? +value.toFixed(1) : Math.round(value));
+
+export function size(bytes) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  const value = bytes / 1024 ** power;
+  return `${power && value < 100 ? value.toFixed(1) : Math.round(value)} ${units[power]}`;
+}
+
+export function duration(milliseconds) {
+  const units = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]];
+  const [name, length] = units.find(([, unit]) => milliseconds >= 2 * unit) ?? ["s", 1000];
+  return `${Math.round(milliseconds / length)} ${name}`;
+}
+
+export const timeOfDay = (date = new Date()) => date.toLocaleTimeString("en-GB");
+
+/** Turns a message of the node into a sentence. */
+export const sentence = (text) =>
+  text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");

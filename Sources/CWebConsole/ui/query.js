@@ -1,0 +1,31 @@
+// The state of a search, as it appears in the console's address and in requests.
+import { queryString } from "./api.js";
+
+export const contextChoices = [0, 1, 2, 5];
+const flags = ["literal", "case", "word", "quorum", "follow"];
+
+export function readQuery(parameters) {
+  const context = Number(parameters.get("context") ?? 1);
+  return {
+    q: parameters.get("q") ?? "",
+    prefix: parameters.get("prefix") ?? "",
+    context: contextChoices.includes(context) ? context : 1,
+    ...Object.fromEntries(flags.map((name) => [name, parameters.get(name) === "true"])),
+  };
+}
+
+/** Returns the console's address for a query, with further parameters such as a key. */
+export const addressOf = (query, further = {}) =>
+  queryString({ ...query, context: query.context !== 1 && query.context, ...further }) || "./";
+
+/** Returns the API path of a grep. An empty pattern matches every line. */
+export const grepPath = (query, further) =>
+  "grep" + queryString({
+    pattern: query.q || "^",
+    fixed: query.literal && query.q !== "",
+    word: query.word && query.q !== "",
+    ignorecase: !query.case,
+    prefix: query.prefix,
+    context: query.context || null,
+    ...further,
+  });

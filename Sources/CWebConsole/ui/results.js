@@ -1,0 +1,91 @@
+// One page of a search: its hits by document, and how complete it is.
+import { disconnected, records, session } from "./api.js";
+import { badge, emptyState, h, notice } from "./dom.js";
+import { count, number, size } from "./format.js";
+import { addressOf, grepPath } from "./query.js";
+import { Key, bytesOf, highlight } from "./text.js";
+
+const pageLimits = { limit: 50, maxreplybytes: 1 << 20 };
+const maxLineBytes = 400;
+
+const reasons = {
+  unreachable: "too few of their replicas are reachable",
+  deadline: "the search ran out of time",
+  bytes: "the search reached its limit on bytes",
+  overloaded: "their replicas are overloaded",
+  stale: "their replicas lack recent writes",
+};
+
+function lineRow(hit, key, query) {
+  const isMatch = hit.type === "match";
+  const link = h(`a.number.${isMatch ? "stop" : ""}`, {
+    href: addressOf(query, { ...key.parameters, line: hit.line, offset: hit.offset }),
+    tabindex: !isMatch && -1,
+    "aria-label": `${key.name}, line ${hit.line}`,
+  }, hit.line);
+  // The text is outside the link, so that it can be selected.
+  const onclick = () => getSelection().isCollapsed && link.click();
+  const text = highlight(bytesOf(hit.text, hit.bytes), hit.matches, maxLineBytes);
+  return h(`.line.${hit.type}`, link, h("code", { onclick }, text));
+}
+
+/** Returns the card for the lines of one document, with a note in its heading. */
+export function documentCard(hits, query, note) {
+  const key = new Key(hits[0]);
+  const rows = hits.map((hit, index) => {
+    const row = lineRow(hit, key, query);
+    const isApart = index > 0 && hit.line > hits[index - 1].line + 1;
+    row.classList.toggle("apart", isApart && query.context > 0);
+    return row;
+  });
+  const title = h("a.key", { href: addressOf(query, key.parameters) }, key.label());
+  return h("article.card.hit",
+    h("header", h("h2", title), h("span.note", note)), h(".lines", rows));
+}
+
+function incompleteNotice({ missing, reasons: names }) {
+  const causes = names.map((name) => reasons[name] ?? name).join(", and ");
+  return notice("warning", "Matches may be missing.",
+    `${number(missing.length)} of the 1,024 partitions were not searched in full: ${causes}.`);
+}
+
+function summaryLine(summary, query, isLaterPage) {
+  const found = `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
+  const extent = summary.cursor ? " on this page, and more on the next"
+    : isLaterPage ? " on this last page" : "";
+  return [
+    summary.complete ? badge("good", "Complete") : badge("warning", "Incomplete"),
+    h("span", query.follow && "Existing matches: ", found, extent),
+    h("span.note", `${size(summary.bytes_searched)} searched in ${number(summary.elapsed_ms)} ms`),
+  ];
+}
+
+export const scopeHint = () =>
+  session.token && " Only the keys that your token may read are included.";
+
+/** Runs a search. Returns the nodes `summary` and `content`, and the cursor `next`. */
+export async function search(query, cursor, signal) {
+  const consistency = query.quorum || query.follow ? "quorum" : "one";
+  const path = grepPath(query, { ...pageLimits, consistency, cursor });
+  const documents = [];
+  let summary;
+  for await (const record of records(path, signal)) {
+    if (record.type === "summary") summary = record;
+    else if (Key.idOf(documents.at(-1)?.[0] ?? {}) !== Key.idOf(record)) documents.push([record]);
+    else documents.at(-1).push(record);
+  }
+  if (!summary) throw disconnected("the response ended before the search did");
+  const cards = documents.map((hits) =>
+    documentCard(hits, query, count(hits.filter((hit) => hit.type === "match").length, "line")));
+  const place = query.prefix ? `No document below ${query.prefix}` : "No document";
+  const isEmpty = summary.complete && !cards.length && !cursor;
+  return {
+    summary: summaryLine(summary, query, Boolean(cursor)),
+    content: [
+      !summary.complete && incompleteNotice(summary),
+      isEmpty && emptyState("No matches", `${place} matches the pattern.`, scopeHint()),
+      cards,
+    ],
+    next: summary.cursor,
+  };
+}

@@ -1,0 +1,53 @@
+// The search box and its options.
+import { h, svg } from "./dom.js";
+import { contextChoices } from "./query.js";
+
+const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
+
+/** An option inside the search box, shown as a symbol. */
+const toggle = (name, symbol, label, checked) =>
+  h("label.toggle", { title: label },
+    h("input", { type: "checkbox", name, checked, "aria-label": label }),
+    h("span", { "aria-hidden": "true" }, symbol));
+
+const select = (name, label, chosen, choices) =>
+  h("label.field", label,
+    h("select", { name }, choices.map(([value, text]) =>
+      h("option", { value: String(value), selected: value === chosen }, text))));
+
+export function searchForm(query) {
+  const lines = contextChoices.map((n) => [n, ["None", "1 line"][n] ?? `${n} lines`]);
+  return h("form.search", { role: "search" },
+    h(".search-box",
+      svg("svg", { viewBox: "0 0 16 16", width: 16, height: 16, "aria-hidden": "true" },
+        svg("circle", { cx: 7, cy: 7, r: 5 }), svg("path", { d: "M11 11l3.5 3.5" })),
+      h("input", {
+        ...plain, id: "pattern", name: "q", type: "text", value: query.q,
+        placeholder: "Search all documents", "aria-label": "Pattern", "aria-keyshortcuts": "/",
+        "aria-describedby": "summary",
+      }),
+      toggle("regex", ".*", "Regular expression", !query.literal),
+      toggle("case", "Aa", "Match case", query.case),
+      toggle("word", "\\b", "Whole words", query.word)),
+    h(".options",
+      h("label.field.prefix", "Prefix",
+        h("input", { ...plain, name: "prefix", value: query.prefix, placeholder: "all keys" })),
+      select("context", "Context", query.context, lines),
+      select("quorum", "Consistency", query.quorum, [[false, "ONE"], [true, "QUORUM"]]),
+      h("label.switch", { title: "Show matches as they are written" },
+        h("input", { type: "checkbox", role: "switch", name: "follow", checked: query.follow }),
+        "Follow")));
+}
+
+export function queryOf({ elements }) {
+  return {
+    q: elements.q.value,
+    prefix: elements.prefix.value,
+    context: Number(elements.context.value),
+    literal: !elements.regex.checked,
+    case: elements.case.checked,
+    word: elements.word.checked,
+    quorum: elements.quorum.value === "true",
+    follow: elements.follow.checked,
+  };
+}

@@ -1,0 +1,79 @@
+// Reads of the parts of one value. No read transfers more than a bounded part of a large value.
+import { ApiError, encode, errorOf, records, request } from "./api.js";
+import { grepPath } from "./query.js";
+import { Key, bytesOf } from "./text.js";
+
+export const bytesPerPage = 4096;
+export const linesPerPage = 500;
+const maxTextBytes = 1 << 20;
+
+export const valuePath = (key) => `keys/${encode(key.bytes)}`;
+const bytesIn = async (response) =>
+  new Uint8Array(response.ok ? await response.arrayBuffer() : 0);
+const totalIn = (response, header) => Number(response.headers.get(header).split("/")[1]);
+
+/** Returns a value's metadata with one page of its bytes, or the kind of a collection. */
+export async function readBytes(key, offset, signal) {
+  const headers = { range: `bytes=${offset}-${offset + bytesPerPage - 1}` };
+  const response = await request(valuePath(key), { signal, headers, accept: [409, 416] });
+  if (response.status === 409) {
+    const error = await errorOf(response);
+    if (error.code !== "wrong-type") throw error;
+    return { collection: /holds an? ([^;]+)/.exec(error.message)?.[1] ?? "collection" };
+  }
+  const types = { "application/json": "JSON", "text/plain": "text" };
+  const ttl = response.headers.get("grepvine-ttl");
+  return {
+    type: response.ok ? types[response.headers.get("content-type").split(";")[0]] ?? "bytes" : null,
+    size: totalIn(response, "content-range"),
+    version: response.headers.get("etag").replace(/^W\/|"/g, ""),
+    ttl: ttl && parseInt(ttl),
+    mayBeStale: response.headers.has("grepvine-may-be-stale"),
+    bytes: await bytesIn(response),
+  };
+}
+
+/**
+ * Returns a page of `lines` from the number `first` on, and the `total` number. The page ends early
+ * after 1 MiB, and its last line is then marked `isPartial`.
+ */
+export async function readLines(key, first, signal) {
+  const response = await request(`${valuePath(key)}?lines=${first}-${first + linesPerPage - 1}`, {
+    signal, headers: { range: `bytes=0-${maxTextBytes - 1}` }, accept: [416],
+  });
+  const bytes = await bytesIn(response);
+  const isCut = response.ok && totalIn(response, "content-range") > bytes.length;
+  const lines = [];
+  for (let start = 0; start < bytes.length;) {
+    const feed = bytes.indexOf(0x0a, start);
+    const end = feed < 0 ? bytes.length : feed;
+    const isPartial = isCut && feed < 0;
+    lines.push({ number: first + lines.length, bytes: bytes.subarray(start, end), isPartial });
+    start = end + 1;
+  }
+  const total = totalIn(response, "grepvine-lines");
+  return { lines, total, hasMore: first + lines.length <= total };
+}
+
+/** Returns the lines of one key that match a query and have a number from `first` to `last`. */
+export async function readMatches(key, query, first, last, signal) {
+  // The key precedes all other keys of which it is a prefix.
+  const path = grepPath({ ...query, prefix: key.bytes, context: 0 },
+    { limit: last, consistency: query.quorum && "quorum" });
+  const lines = [];
+  for await (const hit of records(path, signal)) {
+    if (hit.type === "summary" && !hit.complete && !lines.length) {
+      throw new ApiError(0, "incomplete", `the search is incomplete: ${hit.reasons.join(", ")}`);
+    }
+    if (Key.idOf(hit) !== key.id || hit.line > last) break;
+    if (hit.line < first) continue;
+    lines.push({ number: hit.line, bytes: bytesOf(hit.text, hit.bytes), matches: hit.matches });
+  }
+  return lines;
+}
+
+/** Returns a page of a collection's elements. Over HTTP, only a grep can read them. */
+export async function readElements(key, first, query, signal) {
+  const lines = await readMatches(key, { ...query, q: "" }, first, first + linesPerPage, signal);
+  return { lines: lines.slice(0, linesPerPage), hasMore: lines.length > linesPerPage };
+}
