@@ -172,7 +172,7 @@ extension Client {
     }
 
     @inline(__always)
-    private func submitOnceStarted(_ call: PendingCall) async throws {
+    func submitOnceStarted(_ call: PendingCall) async throws {
         if !trySubmit(call) { try await submitAfterStart(call) }
     }
 

@@ -37,6 +37,8 @@ struct PublicNamesTests {
         GrepvineClosureLogger GrepvineHooks GrepvineLogEvent GrepvineLogger GrepvineMetricsRecorder
         GrepvineSpan GrepvineSpanAttribute GrepvineTracer
         GrepvineFinishedSpan GrepvineSpanBatch GrepvineSpanSink
+        GrepvineChange GrepvineCheckpoint GrepvineFeed GrepvineFeedEvent
+        GrepvineFeedStart GrepvineGap
         """.split(whereSeparator: \.isWhitespace).map(String.init)
 
     @Test("the client and the modules below it export only the listed names")

@@ -97,13 +97,17 @@ extension ClientEventLoop {
             call.stage = .unrouted
             return handleResponse(call, response, from: link)
         }
-        // The call has already ended, but a grep stream that it opened on the node must be closed.
-        guard link.abandonedGreps.remove(id) != nil, case .hits(let batch) = response,
-            batch.summary == nil
-        else { return }
+        // The call has already ended, but a stream that it opened on the node must be closed.
+        guard link.abandonedOpens.remove(id) != nil else { return }
+        let cancel: Request
+        switch response {
+        case .hits(let batch) where batch.summary == nil: cancel = .grepCancel(stream: batch.stream)
+        case .changes(let batch): cancel = .changesCancel(stream: batch.stream)
+        default: return
+        }
         backlog.append(
             PendingCall(
-                .grepCancel(stream: batch.stream), to: .connection(link.token),
+                cancel, to: .connection(link.token),
                 timeout: configuration.timeout, at: now, isInternal: true))
     }
 

@@ -169,7 +169,7 @@ extension ClientEventLoop {
         link.reads.removeAll()
         link.gets.removeAll()
         link.isUnresponsive = false
-        (link.abandonedGreps, link.openGreps) = ([], [])
+        (link.abandonedOpens, link.openGreps) = ([], [])
         link.consecutiveTimeouts = 0
     }
 

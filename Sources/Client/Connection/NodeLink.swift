@@ -73,9 +73,9 @@ final class NodeLink {
     @safe @exclusivity(unchecked) var isUnresponsive = false
     /// The node's estimated tail latency for reads, which sets the delay before hedging (rule R3).
     @safe @exclusivity(unchecked) var tailLatency = TailLatencyEstimator()
-    /// The request IDs of greps whose caller is gone. Each stream is cancelled when its next batch
-    /// arrives.
-    var abandonedGreps: Set<UInt64> = []
+    /// The IDs of the requests that open a grep or a feed and whose caller is gone. Each stream is
+    /// cancelled when its first batch arrives.
+    var abandonedOpens: Set<UInt64> = []
     /// The grep streams that are open on this connection.
     var openGreps: Set<UInt64> = []
     /// The near cache's requests; nil until a tracked read is sent on this connection.

@@ -5,6 +5,8 @@ enum ClientCounter: String, CaseIterable, Sendable {
     case retries = "retries_total"
     case connectionFailures = "connection_failures_total"
     case droppedReports = "dropped_reports_total"
+    case feedInterruptions = "feed_interruptions_total"
+    case feedGaps = "feed_gaps_total"
     case computations = "computations_total"
     case unstoredComputations = "unstored_computations_total"
     case computeHits = "compute_hits_total"

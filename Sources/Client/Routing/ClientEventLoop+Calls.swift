@@ -31,7 +31,7 @@ extension ClientEventLoop {
 
     private func route(_ call: PendingCall, onConnection token: UInt64) {
         if let link = linksByToken[token], link.state == .ready { return enqueue(call, on: link) }
-        finish(call, Failure(.disconnected, "the connection of the grep stream was closed"))
+        finish(call, Failure(.disconnected, "the connection of the stream was closed"))
     }
 
     private func enqueue(_ call: PendingCall, on link: NodeLink) {
@@ -92,6 +92,7 @@ extension ClientEventLoop {
         call.stage = .sent(
             link, id: lastRequestID, start: connection.bytesSent + UInt64(connection.output.count))
         link.inFlight[lastRequestID] = call
+        if call.opensFeed { call.tried.append(link.address) }
         let header = FrameHeader(
             kind: FrameKind.request.rawValue, requestID: lastRequestID, epoch: topology?.epoch ?? 0,
             clock: call.timestampFloor?.rawValue ?? 0,
@@ -220,8 +221,8 @@ extension ClientEventLoop {
         case .awaitingTopology: topologyWaiters.removeAll { $0 === call }
         case .queued(let link): link.queue.removeAll { $0 === call }
         case .sent(let link, let id, _):
-            if link.inFlight.removeValue(forKey: id) != nil, call.isGrep {
-                link.abandonedGreps.insert(id)
+            if link.inFlight.removeValue(forKey: id) != nil, call.opensGrep || call.opensFeed {
+                link.abandonedOpens.insert(id)
             }
         }
         call.stage = .unrouted

@@ -14,7 +14,7 @@ import Synchronization
         /// Any node, preferring `first` if it is given.
         case anyNode(first: Address?)
         case node(Address)
-        /// Only the connection with this token, on which a grep stream was opened.
+        /// Only the connection with this token, on which a stream was opened.
         case connection(UInt64)
 
         /// The node at `address`, or any node if it is nil.
@@ -153,7 +153,8 @@ import Synchronization
 }
 
 extension PendingCall {
-    /// The nodes that this call has tried and must not try again.
+    /// The nodes that this call has tried and must not try again. A feed's reader sets them before
+    /// it submits the call that opens a stream, and afterwards finds the stream's node at the end.
     var tried: [Address] {
         get { attempts?.tried ?? [] }
         set { failedAttempts().tried = newValue }
@@ -213,5 +214,7 @@ extension PendingCall {
         }
     }
 
-    var isGrep: Bool { if case .grep = request { true } else { false } }
+    var opensGrep: Bool { if case .grep = request { true } else { false } }
+
+    var opensFeed: Bool { if case .changes = request { true } else { false } }
 }

@@ -28,7 +28,7 @@ struct ClientFactory: Sendable {
         case "grep", "keys", "backup create", "export":
             configuration.grepTimeout = values.duration("timeout")
         // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
-        case "await-sync", "jobs wait": break
+        case "await-sync", "jobs wait", "watch": break
         case _ where Setting.rebalanceCommands.contains(name): break
         default: configuration.timeout = values.duration("timeout")
         }

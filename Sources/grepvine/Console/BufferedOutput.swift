@@ -34,6 +34,13 @@ final class BufferedOutput: @unchecked Sendable {
     /// Whether a write has failed, so that the caller can stop producing output.
     var isClosed: Bool { lock.withLock { hasFailed } }
 
+    /// Whether the stream is a pipe, socket or terminal whose other end has been closed.
+    var hasLostReader: Bool {
+        guard let descriptor else { return false }
+        var entry = pollfd(fd: descriptor, events: 0, revents: 0)
+        return poll(&entry, 1, 0) > 0 && entry.revents & Int16(POLLERR | POLLHUP) != 0
+    }
+
     func write(_ text: String) { write(bytes: text.utf8) }
 
     func write(bytes: some Collection<UInt8>) {

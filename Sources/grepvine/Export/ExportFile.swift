@@ -1,8 +1,8 @@
 import Glibc
 
-/// The destination of an export. A regular file is written as `FILE.partial` and renamed when it
-/// is complete, so that `FILE` never holds a part of an export. A pipe or device is written in
-/// place.
+/// The destination of an export or a cursor. A regular file is written as `FILE.partial` and
+/// renamed when it is complete, so that `FILE` never holds a part of an export. A pipe or device is
+/// written in place.
 final class ExportFile {
     let output: BufferedOutput
     /// The file that is being written; nil for a pipe or device.
@@ -47,7 +47,7 @@ final class ExportFile {
         if old >= 0 {
             defer { close(old) }
             guard flock(old, LOCK_EX | LOCK_NB) == 0 else {
-                throw CommandError("\(path): another export is writing this file")
+                throw CommandError("\(path): another process is writing this file")
             }
             _ = path.bytes.withPath { unlink($0) }
         }

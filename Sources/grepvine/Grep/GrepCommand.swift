@@ -15,6 +15,9 @@ extension Command {
             "With --delete or --expire, counts the matching documents at QUORUM, asks, and starts a"
                 + " job that changes them. Documents written after the count began are left alone."
                 + " Interrupting the command does not stop the job; see `grepvine jobs`.",
+            "With --follow, prints the existing matches and then the matches of each document that"
+                + " is written, until Ctrl-C, --limit, --timeout or --once ends it. The exit code"
+                + " is 3 if matches may have been missed.",
             "With --files, searches local files like `rg -uu --sort path`: in path order,"
                 + " including hidden and ignored files.",
         ],
@@ -22,6 +25,9 @@ extension Command {
     ) { invocation in
         let request = try GrepCommandOptions(
             invocation.values, arguments: invocation.arguments, console: invocation.console)
+        if let follow = try GrepFollow.run(of: invocation, request) {
+            return try await invocation.cluster.use(follow.run)
+        }
         if let change = try GrepChange(invocation, request.query) {
             return try await invocation.cluster.use(change.run)
         }

@@ -99,5 +99,6 @@ extension Command {
         "add": "load", "upload": "load", "start": "serve", "run": "serve", "server": "serve",
         "demo": "dev", "persist": "expire", "where": "explain", "rebalance": "topology",
         "decommission": "leave", "drain": "leave", "forget": "remove",
+        "tail": "watch", "follow": "watch", "changes": "watch",
     ]
 }

@@ -37,7 +37,7 @@ extension Command {
         "grep": [
             "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
             "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
-            "delete", "server",
+            "follow", "delete", "server",
         ],
         "import": [
             "prefix", "key", "ttl", "consistency", "restart", "from", "overwrite", "dry-run",
@@ -72,10 +72,18 @@ extension Command {
                 "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
                 "list the keys of matching JSON documents that satisfy both conditions"),
             UsageExample(
+                "grep --follow error --prefix logs/", "keep printing matches as they are written"),
+            UsageExample(
                 "grep -F user-4711 --prefix logs/ --delete",
                 "count the matching documents, ask, and delete them"),
             UsageExample(
                 "grep -n 'func main' --files src/", "search local files instead of the cluster"),
+        ],
+        "watch": [
+            UsageExample("watch users/ --values", "print each change under users/ until Ctrl-C"),
+            UsageExample(
+                "watch --existing --once --json --cursor-file sync.cursor",
+                "print all keys in the first run, and the changes since then in each later one"),
         ],
         "jobs": [
             UsageExample("jobs", "list the running and the recently finished jobs"),

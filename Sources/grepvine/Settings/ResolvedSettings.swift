@@ -128,6 +128,13 @@ extension ResolvedSettings {
     /// Returns a boolean setting; false if it is unset.
     func toggle(_ flag: String) -> Bool { optionalToggle(flag) ?? false }
 
+    /// Returns whether a flag is on the command line, unless it is a toggle that is turned off.
+    func isGiven(_ flag: String) -> Bool {
+        assertKnown(flag)
+        guard case .flag = values[flag]?.origin else { return false }
+        return !settings.contains { $0.flag == flag && $0.kind == .toggle } || toggle(flag)
+    }
+
     /// Returns whichever of these mutually exclusive flags was enabled last on the command line.
     func lastEnabled(of flags: [String]) -> String? {
         flagOrder.last { flags.contains($0) && toggle($0) }

@@ -50,6 +50,7 @@ struct Setting: Sendable {
         case tracing = "Tracing"
         case connection = "Connection"
         case matching = "Matching"
+        case following = "Following"
         case output = "Output"
         case load = "Load"
         case general = "General"

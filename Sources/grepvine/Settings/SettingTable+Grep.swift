@@ -33,7 +33,8 @@ extension Setting {
             "Limit the number of matching lines per document."),
         matching(
             "limit", .integer(1...Int.max),
-            "Limit the total number of matching lines, and report a cursor for the next page."),
+            "Limit the total number of matching lines, and report a cursor for the next page."
+                + " With --follow, exit after this many documents."),
         matching(
             "max-reply-bytes", .bytes(1...(1 << 50)),
             "Maximum size of one page of results; the page ends before the document that"
@@ -44,7 +45,7 @@ extension Setting {
         matching(
             "cursor", .text("CURSOR"),
             "Continue from the cursor printed with the previous page. The query must be the same, "
-                + "except for limits."),
+                + "except for limits. With --follow, the cursor of an earlier run with --follow."),
         Setting(
             flag: "consistency", .choice(of: GrepQuery.Consistency.self), default: .none,
             .connection, for: ["grep", "keys"],

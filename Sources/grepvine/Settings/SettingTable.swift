@@ -7,7 +7,7 @@ extension Setting {
     static let all: [Setting] =
         serve + chaos + repair + rebalance + gossip + tracing + tls + connection + credentials
         + access + topology + grep + load + importAndExport + migration + bench + general
-        + prefixRules + certificates + clientEndpoint + jobs
+        + prefixRules + certificates + clientEndpoint + jobs + watch
 
     static func accepted(by command: String) -> [Setting] {
         // These commands describe a node by the settings that `serve` would start it with.
@@ -214,7 +214,7 @@ extension Setting {
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
-            "import", "export",
+            "import", "export", "watch",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
@@ -231,15 +231,16 @@ extension Setting {
             key: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("5s"), .connection,
             for: clientCommands.filter {
-                !(["grep", "await-sync", "jobs wait"] + keyListingCommands + rebalanceCommands)
-                    .contains($0)
+                !["grep", "watch", "await-sync", "jobs wait"].contains($0)
+                    && !(keyListingCommands + rebalanceCommands).contains($0)
             }
                 + ["config show"],
             "Timeout for each request."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: ["grep"],
-            "Timeout for the entire search."),
+            "Timeout for the entire search. With --follow, the time after which to exit; the"
+                + " default does not apply."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: keyListingCommands,

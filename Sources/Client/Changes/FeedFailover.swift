@@ -1,0 +1,74 @@
+import GrepvineDistCore
+
+/// The decisions of a feed's reader about its node: when to leave it, which nodes to avoid, and
+/// when to give up.
+struct FeedFailover {
+    /// The number of attempts to open a feed that no node has served yet.
+    private static let maxInitialAttempts = 3
+    /// The time for which a node may report missing partitions before the reader tries another. It
+    /// doubles with each move, because all nodes may lack the same partitions.
+    private static let missingTimeouts = Duration.seconds(3)...Duration.seconds(60)
+    /// The duration from which an outage is reported to the caller.
+    private static let reportedOutage = Duration.seconds(1)
+
+    private let retryFor: Duration
+    /// The nodes that have failed the reader since it last had a healthy stream.
+    private(set) var avoided: [Address] = []
+    /// The number of failures since the feed last made progress.
+    private(set) var failures = 0
+    private var hasOpened = false
+    private var outage: (start: Instant, isReported: Bool)?
+    private var missingSince: Instant?
+    private var missingTimeout = Self.missingTimeouts.lowerBound
+
+    init(retryFor: Duration) { self.retryFor = retryFor }
+
+    /// Records a batch. The empty first batch of a stream is no progress, since the request for the
+    /// second may fail every time.
+    mutating func received(_ batch: ChangeBatch, isFirst: Bool, at now: Instant) {
+        hasOpened = true
+        if isFirst { missingSince = nil }
+        missingSince = batch.missingPartitions > 0 ? missingSince ?? now : nil
+        guard !isFirst || !batch.events.isEmpty else { return }
+        (failures, outage) = (0, nil)
+        if missingSince == nil { (avoided, missingTimeout) = ([], Self.missingTimeouts.lowerBound) }
+    }
+
+    /// Returns whether to leave `node` because it keeps reporting missing partitions.
+    mutating func leaves(_ node: Address, at now: Instant) -> Bool {
+        guard let missingSince, now - missingSince >= missingTimeout else { return false }
+        missingTimeout = min(missingTimeout * 2, Self.missingTimeouts.upperBound)
+        avoided.append(node)
+        return true
+    }
+
+    /// Records a failure and returns whether to try again. `node` is nil if no node received the
+    /// request.
+    mutating func retries(after failure: Failure, from node: Address?, at now: Instant) -> Bool {
+        // If this client was shut down, the next attempt fails with `notRunning`.
+        guard failure.isRetryable || [.unknownStream, .cancelled].contains(failure.code) else {
+            return false
+        }
+        let triedAllNodes = node == nil && avoided.isEmpty
+        if let node { avoided.append(node) } else { avoided = [] }
+        // A node that closed an idle stream is healthy.
+        if failure.code == .unknownStream { avoided = [] }
+        // Finding no node besides the avoided ones is not an attempt.
+        guard node != nil || triedAllNodes else { return true }
+        failures += 1
+        guard hasOpened else { return !triedAllNodes && failures < Self.maxInitialAttempts }
+        guard let outage else {
+            outage = (now, false)
+            return true
+        }
+        return now - outage.start < retryFor
+    }
+
+    /// Returns true once for each outage that lasts.
+    mutating func reportsOutage(at now: Instant) -> Bool {
+        guard let (start, isReported) = outage, !isReported, now - start >= Self.reportedOutage
+        else { return false }
+        outage = (start, true)
+        return true
+    }
+}

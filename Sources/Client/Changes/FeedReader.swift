@@ -1,0 +1,160 @@
+package import GrepvineDistCore
+import GrepvineTransport
+
+/// A reader of one feed, which fetches batches on demand and replaces its stream when the node
+/// fails. Deinitialising it closes the stream.
+package final class FeedReader {
+    /// The time for which a node may hold a request for the next batch.
+    private static let pollInterval = Duration.seconds(1)
+
+    private let client: Client
+    private var query: ChangeQuery
+    private var progress: FeedProgress
+    private var failover: FeedFailover
+    /// The stream number on the node and the token of its connection, while a stream is open.
+    private var stream: (number: UInt64, connection: UInt64)?
+    /// The node that received the latest request to open a stream; nil if none did.
+    private var node: Address?
+
+    /// - Parameter retryFor: How long to try other nodes after a stream has failed.
+    package init(_ client: Client, _ query: ChangeQuery, retryFor: Duration) {
+        (self.client, self.query) = (client, query)
+        // A batch can exceed its size by one value, and must still fit a frame.
+        self.query.maxBatchBytes = min(query.maxBatchBytes, client.configuration.maxFrame / 32)
+        progress = FeedProgress(query.start)
+        failover = FeedFailover(retryFor: retryFor)
+    }
+
+    deinit { close() }
+
+    /// Waits for the next batch, which may be empty. While no node serves the feed, one batch
+    /// reports all partitions as missing.
+    ///
+    /// - Parameter maxUpdates: The number of changes or hits after which the caller stops reading.
+    ///   The batch has no more than these, and its cursor, if any, does not pass later ones.
+    package func next(maxUpdates: Int = .max) async throws -> ChangeBatch {
+        try query.grep?.checkFollowable()
+        while true {
+            try Task.checkCancellation()
+            do {
+                if let batch = try await fetch(maxUpdates) { return batch }
+            } catch let failure as Failure {
+                try await recover(from: failure)
+                if failover.reportsOutage(at: SystemClock.instant()) {
+                    return ChangeBatch(
+                        stream: 0, events: [], cursor: progress.checkpoint, isCaughtUp: false,
+                        missingPartitions: Partition.count)
+                }
+            }
+        }
+    }
+
+    /// Sends one request. Returns nil if its batch was discarded.
+    private func fetch(_ maxUpdates: Int) async throws -> ChangeBatch? {
+        let isFirst = stream == nil
+        if isFirst { query.maxBatchEvents = min(query.maxBatchEvents, maxUpdates) }
+        let reply = if let stream { try await poll(stream) } else { try await open() }
+        guard case .changes(var batch) = try reply.response() else {
+            throw Failure.unexpectedResponse
+        }
+        stream = (batch.stream, reply.connection)
+        let now = SystemClock.instant()
+        failover.received(batch, isFirst: isFirst, at: now)
+        if progress.checkpoint != nil, maxUpdates < query.maxBatchEvents,
+            batch.events.count(where: \.isUpdate) > maxUpdates
+        {
+            // A cursor exists only for the end of a batch, so smaller batches are needed.
+            close()
+            return nil
+        }
+        if !progress.advance(past: &batch, at: reply.time) {
+            close()
+        } else if progress.checkpoint != nil, routesDirectly, let node,
+            failover.leaves(node, at: now)
+        {
+            recordInterruption("missing-partitions")
+            close()
+        }
+        batch.truncate(to: maxUpdates)
+        for case .gap in batch.events { client.instruments?.increment(.feedGaps) }
+        return batch
+    }
+
+    private var routesDirectly: Bool { client.configuration.routing == .direct }
+
+    private func open() async throws -> PendingCall.Reply {
+        let configuration = client.configuration
+        query.start = progress.beginStream()
+        node = nil
+        let first = configuration.inProcessNode == nil ? nil : configuration.seeds.first
+        let call = PendingCall(
+            .changes(query), to: .anyNode(first: first), timeout: configuration.timeout,
+            at: SystemClock.instant())
+        if routesDirectly { call.tried = failover.avoided }
+        return try await client.observe(query.grep == nil ? .changes : .follow) {
+            try await client.submitOnceStarted(call)
+            let reply = await client.awaitReply(to: call)
+            if call.sendCount > 0 { node = call.tried.last }
+            _ = try reply.response()
+            return reply
+        }
+    }
+
+    private func poll(_ stream: (number: UInt64, connection: UInt64)) async throws
+        -> PendingCall.Reply
+    {
+        try await client.reply(
+            to: .changesNext(stream: stream.number), from: .connection(stream.connection),
+            timeout: client.configuration.timeout + Self.pollInterval)
+    }
+
+    /// Closes the failed stream and waits before the next attempt, or throws if there is none.
+    private func recover(from failure: Failure) async throws {
+        let wasOpen = stream != nil
+        close()
+        guard failover.retries(after: failure, from: node, at: SystemClock.instant()) else {
+            guard failure.isUnknownRequest else { throw failure }
+            throw Failure(
+                .notEnabled, "the node runs an older release, which has no change feed; upgrade it")
+        }
+        if wasOpen { recordInterruption(failure.code.rawValue) }
+        try await client.backOff(failover.failures + 3)
+    }
+
+    private func recordInterruption(_ reason: String) {
+        client.instruments?.increment(.feedInterruptions)
+        client.instruments?.log(
+            .warning, "feed-interrupted", ["address": node.map { "\($0)" } ?? "", "reason": reason])
+    }
+
+    private func close() {
+        guard let (number, connection) = stream.take() else { return }
+        // The error is ignored: a stopped client has closed the connection, and thus the stream.
+        _ = try? client.submit(
+            .changesCancel(stream: number), to: .connection(connection),
+            timeout: client.configuration.timeout, isInternal: true)
+    }
+}
+
+extension ChangeBatch {
+    /// Removes the events after the first `maxUpdates` changes or hits, and then also the cursor.
+    fileprivate mutating func truncate(to maxUpdates: Int) {
+        guard events.count > maxUpdates,
+            let excess = events.indices.filter({ events[$0].isUpdate }).dropFirst(maxUpdates).first
+        else { return }
+        events.removeSubrange(excess...)
+        (cursor, isCaughtUp) = (nil, false)
+    }
+}
+
+extension GrepQuery {
+    /// Throws `badRequest` if the query has a property that applies only to a search that ends.
+    fileprivate func checkFollowable() throws(Failure) {
+        let properties = [
+            ("limit", limit != nil), ("cursor", cursor != nil), ("maxBytes", maxBytes != nil),
+            ("maxReplyBytes", maxReplyBytes != nil), ("atLeast", !atLeast.isEmpty),
+        ]
+        guard let (name, _) = properties.first(where: \.1) else { return }
+        throw Failure(.badRequest, "the query of a followed grep must not set \(name)")
+    }
+}

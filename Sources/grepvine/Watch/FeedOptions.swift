@@ -1,0 +1,30 @@
+import GrepvineDistCore
+
+/// The flags that `watch` and `grep --follow` share: where the feed begins and when it ends.
+struct FeedOptions {
+    let start: GrepvineFeedStart
+    let cursorFile: CursorFile?
+    /// The number of changes or documents after which the command ends.
+    var limit: Int?
+    /// The time after which the command ends.
+    let duration: Duration?
+    /// Whether the command ends when the feed has caught up.
+    let endsWhenCaughtUp: Bool
+    let retryFor: Duration
+
+    /// - Parameters:
+    ///   - values: The command's flags.
+    ///   - start: The start of a feed without a cursor.
+    init(_ values: ResolvedSettings, start: GrepvineFeedStart) throws(CommandError) {
+        let given = values.optionalText("cursor")
+        cursorFile = values.rawValue("cursor-file").map(CursorFile.init)
+        guard given == nil || cursorFile == nil else {
+            throw CommandError("--cursor cannot be used with --cursor-file")
+        }
+        self.start = (try cursorFile?.read() ?? given).map(GrepvineFeedStart.cursor) ?? start
+        limit = values.optionalInteger("limit")
+        duration = values.isGiven("timeout") ? values.duration("timeout") : nil
+        endsWhenCaughtUp = values.toggle("once")
+        retryFor = values.duration("retry-for")
+    }
+}
