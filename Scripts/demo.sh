@@ -41,6 +41,8 @@ fail() {
 
 expect() { [[ $output == *"$1"* ]] || fail "expected '$1'"; }
 
+has_ended() { ! kill -0 "${pids[$1]}" 2>/dev/null; }
+
 # cli NODE COMMAND…: runs a grepvine subcommand against the given node.
 cli() {
     local node=$1
@@ -105,6 +107,21 @@ expect '1 of 1'
 run curl -sS "http://127.0.0.1:$(http 2)/v1/keys?prefix=logs/"
 expect logs/2
 
+narrate "Follow a search through n3: it prints the existing match, and then one written through n1."
+follow=(
+    "$grepvine" grep --follow --limit 2 --prefix logs/ 'info|timeout'
+    --server "127.0.0.1:$(rpc 3)"
+)
+print_command "${follow[@]}"
+start follow "${follow[@]}"
+await 30 grep -qs logs/2 "$scratch/follow.log"
+cli 1 set logs/3 'timeout after 5 s'
+await 30 has_ended follow
+stop follow
+output=$(grep -v '^grepvine: continue' "$scratch/follow.log")
+printf '%s\n' "$output"
+expect 'logs/3:timeout after 5 s'
+
 narrate "Crash n3 with SIGKILL."
 print_command kill -9 "${pids[n3]}"
 stop n3 KILL
@@ -160,7 +177,6 @@ start_node 4
 time_limit=300 cli 1 topology --wait
 grep -Eq '^n4 +active' <<<"$output" || fail "n4 has not joined"
 touch "$scratch/joined"
-has_ended() { ! kill -0 "${pids[$1]}" 2>/dev/null; }
 await 60 has_ended greps
 ! grep -v '^same$' "$scratch/greps.log" || fail "grep returned different results while n4 joined"
 searches=$(wc -l <"$scratch/greps.log")
