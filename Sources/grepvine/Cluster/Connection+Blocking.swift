@@ -10,8 +10,8 @@ extension Connection {
         return poll(&entry, 1, Int32(clamping: timeout.wholeMilliseconds)) > 0
     }
 
-    /// Sends a short request, after the TLS handshake if there is one, and returns the reply as soon
-    /// as it has `terminator`, or else its first bytes. Returns nil if the connection ends before
+    /// Sends a short request, after the TLS handshake if there is one, and returns the reply once
+    /// it has `terminator`, or else its first bytes. Returns nil if the connection ends before
     /// that, or stays silent for `timeout`.
     func exchange(_ request: [UInt8], until terminator: UInt8? = nil, timeout: Duration) -> [UInt8]?
     {
