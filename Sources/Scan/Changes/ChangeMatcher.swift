@@ -196,9 +196,11 @@ package final class ChangeMatcher {
                 // The last level's turn is the time limit of a single document.
                 if matcher.isStopped || level == levels.count - 1 || isTurnOver() { break }
             }
+            // A matcher that was stopped within a document is not used again.
+            let isStopped = matcher.isStopped
             matcher.shouldStop = nil
+            if !isStopped { query.putBack(matcher) }
         }
-        query.putBack(matcher)
         searches += job.progress - progress
         job.workTime += used + (runtime.clock() - resumed)
         schedule(job, after: level, hasProgressed: job.progress > progress)

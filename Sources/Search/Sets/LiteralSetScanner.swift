@@ -1,85 +1,107 @@
-/// Finds which of many literals occur in a text, in one pass whose cost does not depend on their
+/// Finds which of many literals occur in a text, in one pass whose cost hardly depends on their
 /// number. The literals have at least `minLength` bytes.
 ///
-/// The scanner hashes a short substring (a q-gram) at every `stride`-th offset of the text. For
-/// each literal, the table has the q-grams at `stride` consecutive offsets, so every occurrence is
-/// met once. Bit 0x20 of every byte is ignored, which covers ASCII case and only adds candidates.
+/// Each literal is represented by a window: a substring of the same width for all. The scanner
+/// hashes a few bytes (a q-gram) at every `stride`-th offset of the text. A window has `stride`
+/// q-grams, so the scanner meets one of them in every occurrence. It then hashes the whole window,
+/// and compares the literals that have it. Bit 0x20 of every byte is ignored, which covers ASCII
+/// case and only adds candidates.
 struct LiteralSetScanner: Sendable {
-    /// One q-gram of a literal.
     private struct Entry {
-        let gram: UInt32
-        /// The offset of the q-gram in the literal.
-        let shift: Int32
-        let literal: Int32
-        /// The next entry of the same bucket, plus 1; 0 for none.
-        let next: Int32
+        /// The place of the literal in `bytes`, and the offset of the window in the literal.
+        let range: Range<Int>
+        let window: Int
+        let owner: Int
+        /// The next entry of the same bucket, or -1.
+        let next: Int
     }
 
-    /// The distinct literals, and the owners of each.
-    private var literals: [(range: Range<Int>, owners: [Int])] = []
-    private var bytes: [UInt8] = []
-    /// The first entry of each bucket, plus 1; 0 for none.
-    private var buckets: [Int32]
-    /// One bit for each hash value, set if an entry has it. It is small enough to stay in the
-    /// cache.
-    private var bitmap = [UInt64](repeating: 0, count: 1 << (Self.hashBits - 6))
     private var entries: [Entry] = []
+    private var bytes: [UInt8] = []
+    /// For each hash of a q-gram, one bit for each offset at which a window has such a q-gram.
+    private var shifts: [UInt8] = []
+    /// For each hash of a window, the first entry, or -1.
+    private var buckets: [Int] = []
+    private let width: Int
     private let gramLength: Int
-    private let stride: Int
+    private var stride: Int { width - gramLength + 1 }
 
     static let minLength = 3
     /// The length from which a literal does not shorten the stride.
     static let idealLength = 11
     /// The length to which literals are cut.
     private static let maxLength = 64
-    private static let hashBits = 16
+    private static let gramHashBits: UInt32 = 15
 
-    /// - Parameter owned: The literals, each with a number that `scan` reports.
-    init(_ owned: [(bytes: [UInt8], owner: Int)]) {
-        let shortest = min(Self.idealLength, owned.lazy.map(\.bytes.count).min() ?? .max)
-        gramLength = min(4, shortest)
-        stride = shortest - gramLength + 1
-        var size = 16
-        while size < owned.count * stride, size < 1 << Self.hashBits { size *= 2 }
-        buckets = Array(repeating: 0, count: size)
-        var numbers: [[UInt8]: Int] = [:]
-        for (text, owner) in owned {
-            let text = text.prefix(Self.maxLength).map { $0 | 0x20 }
-            if let number = numbers[text] {
-                literals[number].owners.append(owner)
-                continue
+    /// - Parameter literals: The literals, each with a number that `scan` reports.
+    init(_ literals: [(bytes: [UInt8], owner: Int)]) {
+        width = min(Self.idealLength, literals.lazy.map(\.bytes.count).min() ?? .max)
+        gramLength = min(4, width)
+        guard !literals.isEmpty else { return }
+        shifts = Array(repeating: 0, count: 1 << Self.gramHashBits)
+        var size = 64
+        while size < 8 * literals.count { size *= 2 }
+        buckets = Array(repeating: -1, count: size)
+        let texts = literals.map { Array($0.bytes.prefix(Self.maxLength)) }
+        let hashes = texts.map { text in
+            unsafe text.withUnsafeBytes { text in
+                (0...text.count - width).map { unsafe hash(windowAt: $0, in: text) }
             }
-            numbers[text] = literals.count
-            addEntries(of: text)
-            literals.append((bytes.count..<bytes.count + text.count, [owner]))
-            bytes += text
+        }
+        var counts = [Int](repeating: 0, count: 16 * size)
+        for hash in hashes.joined() { counts[hash & (counts.count - 1)] += 1 }
+        for (number, text) in texts.enumerated() {
+            // Similar literals are common, so prefer the window that the fewest others have.
+            let window = Self.rarestWindow(of: text, width: width) {
+                counts[hashes[number][$0] & (counts.count - 1)]
+            }
+            add(text, window: window, hash: hashes[number][window], owner: literals[number].owner)
         }
     }
 
-    /// Adds the consecutive q-grams of a literal that consist of the rarest bytes.
-    private mutating func addEntries(of text: [UInt8]) {
-        let width = stride + gramLength - 1
-        let rarities = text.map(ByteFrequency.rarity)
-        let scores = (0...text.count - width).map { rarities[$0..<$0 + width].reduce(0, +) }
-        let first = scores.indices.max { scores[$0] < scores[$1] } ?? 0
-        for shift in first..<first + stride {
-            let gram = text[shift..<shift + gramLength].reversed().reduce(0) {
-                $0 << 8 | UInt32($1)
+    /// Returns the offset of the window with the lowest count, and among those the rarest bytes.
+    private static func rarestWindow(of text: [UInt8], width: Int, count: (Int) -> Int) -> Int {
+        var (best, rarity) = ((offset: 0, count: Int.max, rarity: 0), 0)
+        for (index, byte) in text.enumerated() {
+            let offset = index + 1 - width
+            rarity += ByteFrequency.rarity(of: byte)
+            guard offset >= 0 else { continue }
+            if (count(offset), best.rarity) < (best.count, rarity) {
+                best = (offset, count(offset), rarity)
             }
-            let hash = Self.hash(gram)
-            let bucket = hash & (buckets.count - 1)
-            bitmap[hash >> 6] |= 1 &<< UInt64(hash & 63)
-            entries.append(
-                Entry(
-                    gram: gram, shift: Int32(shift), literal: Int32(literals.count),
-                    next: buckets[bucket]))
-            buckets[bucket] = Int32(entries.count)
+            rarity -= ByteFrequency.rarity(of: text[offset])
         }
+        return best.offset
+    }
+
+    private mutating func add(_ text: [UInt8], window: Int, hash: Int, owner: Int) {
+        let bucket = hash & (buckets.count - 1)
+        let range = bytes.count..<bytes.count + text.count
+        entries.append(Entry(range: range, window: window, owner: owner, next: buckets[bucket]))
+        buckets[bucket] = entries.count - 1
+        bytes += text.map { $0 | 0x20 }
+        for shift in 0..<stride {
+            let gram = Self.gram(text[(window + shift)...].prefix(gramLength))
+            shifts[Self.hash(gram: gram)] |= 1 << shift
+        }
+    }
+
+    private static func gram(_ bytes: some BidirectionalCollection<UInt8>) -> UInt32 {
+        bytes.reversed().reduce(0) { $0 << 8 | UInt32($1 | 0x20) }
     }
 
     @inline(__always)
-    private static func hash(_ gram: UInt32) -> Int {
-        Int(truncatingIfNeeded: (gram &* 0x9e37_79b1) &>> UInt32(32 - hashBits))
+    private static func hash(gram: UInt32) -> Int {
+        Int(truncatingIfNeeded: (gram &* 0x9e37_79b1) &>> (32 - gramHashBits))
+    }
+
+    @inline(__always)
+    private func hash(windowAt start: Int, in text: UnsafeRawBufferPointer) -> Int {
+        var hash: UInt64 = 0
+        for index in start..<start + width {
+            hash = unsafe hash &* 33 &+ UInt64(text[index] | 0x20)
+        }
+        return Int(truncatingIfNeeded: (hash &* 0x9e37_79b9_7f4a_7c15) &>> 33)
     }
 
     /// Appends the owner of each literal in `text` to `owners`, unless its element of `marks` is
@@ -88,63 +110,58 @@ struct LiteralSetScanner: Sendable {
     func scan(
         _ text: UnsafeRawBufferPointer, number: Int, _ marks: inout [Int], into owners: inout [Int]
     ) -> Bool {
-        func found(_ owner: Int) {
-            if marks[owner] != number { owners.append(owner) }
-            marks[owner] = number
+        guard !entries.isEmpty, text.count >= width else { return true }
+        var (offset, budget) = (0, 4 * entries.count + text.count)
+        while case (let found, let mask)? = unsafe nextGram(in: text, from: offset) {
+            offset = found + stride
+            var rest = mask
+            while rest != 0 {
+                let start = found - rest.trailingZeroBitCount
+                rest &= rest - 1
+                guard start >= 0, start + width <= text.count else { continue }
+                var next = unsafe buckets[hash(windowAt: start, in: text) & (buckets.count - 1)]
+                while next >= 0 {
+                    let entry = entries[next]
+                    (next, budget) = (entry.next, budget - 1)
+                    guard marks[entry.owner] != number, unsafe matches(entry, at: start, in: text)
+                    else { continue }
+                    marks[entry.owner] = number
+                    owners.append(entry.owner)
+                }
+            }
+            if budget < 0 { return false }
         }
-        guard !entries.isEmpty, text.count >= gramLength, let base = text.baseAddress
-        else { return true }
+        return true
+    }
+
+    /// Returns the next sampled offset whose q-gram a window may have, and its element of `shifts`.
+    @inline(__always)
+    private func nextGram(in text: UnsafeRawBufferPointer, from start: Int) -> (Int, UInt8)? {
         let mask: UInt32 = gramLength == 4 ? .max : 0xff_ffff
-        let (stride, last) = (stride, text.count - 4)
-        var budget = 4 * entries.count + text.count
-        return unsafe bitmap.withUnsafeBufferPointer { bitmap in
-            var offset = 0
+        let (stride, last, gramLength) = (stride, text.count - 4, gramLength)
+        return unsafe shifts.withUnsafeBufferPointer { shifts in
+            let base = unsafe text.baseAddress.unsafelyUnwrapped
+            var offset = start
             while offset <= last {
                 let word = unsafe base.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
                 let gram = (UInt32(littleEndian: word) | 0x2020_2020) & mask
-                let hash = Self.hash(gram)
-                if unsafe bitmap[hash &>> 6] &>> UInt64(truncatingIfNeeded: hash) & 1 != 0 {
-                    unsafe verify(gram, at: offset, in: text, &budget, found)
-                    if budget < 0 { return false }
-                }
+                let found = unsafe shifts[Self.hash(gram: gram)]
+                if found != 0 { return (offset, found) }
                 offset &+= stride
             }
-            if offset + gramLength <= text.count {
-                let gram = unsafe text[offset...].reversed().reduce(0) {
-                    $0 << 8 | UInt32($1 | 0x20)
-                }
-                unsafe verify(gram, at: offset, in: text, &budget, found)
-            }
-            return true
+            // A q-gram of three bytes also fits at the very end.
+            guard offset + gramLength <= text.count else { return nil }
+            return unsafe (offset, shifts[Self.hash(gram: Self.gram(text[offset...]))])
         }
     }
 
-    /// Compares the literals that have a q-gram with the text around it.
-    @inline(never)
-    private func verify(
-        _ gram: UInt32, at offset: Int, in text: UnsafeRawBufferPointer, _ budget: inout Int,
-        _ found: (Int) -> Void
-    ) {
-        var next = buckets[Self.hash(gram) & (buckets.count - 1)]
-        while next > 0 {
-            let entry = entries[Int(next) - 1]
-            next = entry.next
-            budget -= 1
-            guard entry.gram == gram else { continue }
-            let range = literals[Int(entry.literal)].range
-            let start = offset - Int(entry.shift)
-            guard start >= 0, start + range.count <= text.count else { continue }
-            var length = 0
-            while length < range.count,
-                unsafe text[start + length] | 0x20 == bytes[range.lowerBound + length]
-            {
-                length += 1
-            }
-            guard length == range.count else { continue }
-            for owner in literals[Int(entry.literal)].owners {
-                budget -= 1
-                found(owner)
-            }
+    private func matches(_ entry: Entry, at window: Int, in text: UnsafeRawBufferPointer) -> Bool {
+        let start = window - entry.window
+        guard start >= 0, start + entry.range.count <= text.count else { return false }
+        for index in entry.range {
+            guard unsafe text[start + index - entry.range.lowerBound] | 0x20 == bytes[index]
+            else { return false }
         }
+        return true
     }
 }

@@ -26,6 +26,9 @@ package struct PatternSet: Sendable {
         var isInUnion = false
         /// The candidates without a hit since the last review.
         var misses = 0
+        /// Whether the last review replaced the requirement, so that `misses` may concern the old
+        /// one.
+        var wasRotated = false
     }
 
     private var members: [Member?] = []
@@ -46,6 +49,8 @@ package struct PatternSet: Sendable {
     private static let reviewInterval = 4096
     /// The number of misses in one interval at which a member tries its next literals.
     private static let maxMisses = reviewInterval / 32
+    /// The number of documents passing a union in one interval at which the union is split.
+    private static let maxPasses = reviewInterval / 8
 
     package init() {}
 
@@ -65,7 +70,7 @@ package struct PatternSet: Sendable {
         if member.requirements.isEmpty, query.requiresMatchingLine,
             (1...PatternUnion.maxPositions).contains(positions)
         {
-            let open = unions.firstIndex { $0.members.count < PatternUnion.maxMembers }
+            let open = unions.firstIndex(where: \.acceptsMembers)
             if open == nil { unions.append(PatternUnion()) }
             unions[open ?? unions.count - 1].insert(number, syntax)
             member.isInUnion = true
@@ -130,11 +135,18 @@ package struct PatternSet: Sendable {
         unsafe scanner.scan(text, number: documents, &lastDocuments, into: &candidates)
     }
 
-    /// Replaces the literals that are common in the documents with a member's next ones.
+    /// Replaces the literals that are common in the documents with a member's next ones, and splits
+    /// the unions that rule out too little.
     private mutating func review() {
+        for index in unions.indices {
+            if let half = unions[index].review(maxPasses: Self.maxPasses) { unions.append(half) }
+        }
         for number in members.indices {
             guard var member = members[number] else { continue }
-            if member.misses > Self.maxMisses, member.requirements.count > 1 {
+            member.wasRotated =
+                !member.wasRotated && member.misses > Self.maxMisses
+                && member.requirements.count > 1
+            if member.wasRotated {
                 member.requirements.append(member.requirements.removeFirst())
                 isStale = true
             }

@@ -1,0 +1,84 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineScan
+@testable import NodeTestSupport
+
+/// A store and a `ChangeMatcher` whose clock advances by a fixed step whenever it is read.
+final class ChangeMatchFixture {
+    let stored = SearchFixture(segmentSize: 1 << 20)
+    let matcher = ChangeMatcher()
+    var clockStep = Duration.zero
+    private var now = Instant(nanoseconds: 0)
+
+    static let time = TestNode.start + .seconds(5)
+
+    /// Runs commands on a node with small chunks, and copies the records that `includes` accepts.
+    func store(_ commands: [[String]], where includes: (RecordView) -> Bool = { _ in true }) {
+        let client = TestRedisClient(TestNode { $0.limits.chunkSize = 256 })
+        for command in commands { #expect(!client.complete(command).hasPrefix("-")) }
+        for segment in client.test.node.store.snapshot() {
+            segment.forEachRecord { record in
+                let hash = stored.store.hash(of: record)
+                return !includes(record) || stored.store.merge(record, hash: hash) == .accepted
+            }
+        }
+    }
+
+    /// Registers each query under its index.
+    func follow(_ queries: [GrepQuery]) {
+        for (id, query) in queries.enumerated() { matcher.submit(.follow(UInt64(id), query)) }
+    }
+
+    /// Returns a task in which the position of each key is its index.
+    func task(_ keys: [Key], for followers: Range<Int>, maxHits: Int = .max) -> ChangeMatchTask {
+        var task = ChangeMatchTask(id: 1, time: Self.time)
+        for (position, key) in keys.enumerated() {
+            guard let record = stored.store.find(key) else { continue }
+            task.add(record, position: UInt64(position), in: stored.store)
+        }
+        task.followers = followers.map {
+            ChangeMatchTask.Follower(id: UInt64($0), start: 0, maxHits: maxHits, maxBytes: .max)
+        }
+        return task
+    }
+
+    /// Runs the matcher until it is idle, and returns the outcomes in the order of their arrival.
+    ///
+    /// - Parameter poll: Called with the outcomes so far, whenever the matcher polls its node.
+    func run(_ task: ChangeMatchTask, poll: ([ChangeMatchOutcome]) -> Void = { _ in })
+        -> [ChangeMatchOutcome]
+    {
+        var outcomes: [ChangeMatchOutcome] = []
+        matcher.submit(.match(task))
+        while matcher.hasWork {
+            matcher.advance(
+                clock: {
+                    now = now + clockStep
+                    return now
+                },
+                exchange: {
+                    outcomes += $0
+                    poll(outcomes)
+                })
+        }
+        return outcomes
+    }
+
+    /// Returns the hits of an ordinary grep of the whole store.
+    func grep(_ query: GrepQuery) throws -> [DocumentHit] {
+        var search = try SnapshotSearch(
+            SearchTask(
+                id: 1, query: query, partitions: PartitionSet(Partition.all), time: Self.time,
+                snapshot: stored.store.snapshot(), timeout: .seconds(600)))
+        var hits: [DocumentHit] = []
+        while true {
+            let report = search.report(shouldStop: { false }, shouldYield: { false })
+            hits += report.hits
+            if report.state.isFinal { return hits }
+        }
+    }
+}
