@@ -241,6 +241,10 @@ bench-observability: release ## measure the cost of histograms and tracing (5 mi
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/observability.py $(BENCH_FLAGS)
 
+bench-changes: release ## measure the delay of followed greps and their cost to writers; OLD=path
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		bench/changes.py $(BENCH_FLAGS)
+
 bench-security: release ## measure the cost of authorisation and TLS, and compare with Valkey (4 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		bench/security.sh

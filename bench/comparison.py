@@ -2,6 +2,7 @@
 
 import argparse
 import contextlib
+import math
 import os
 import pathlib
 import platform
@@ -17,6 +18,8 @@ from cluster import (  # noqa: E402, F401
     encode, free_ports, wait_until)
 
 SERVER_CORE, CLIENT_CORE = 0, 1
+# The two-sided 95 % quantiles of Student's t distribution, by degrees of freedom from 1.
+T_QUANTILES = [12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23, 2.20, 2.18, 2.16, 2.14]
 
 
 def argument_parser(description):
@@ -83,6 +86,12 @@ def alternate(rounds, measurements):
 def medians(samples):
     """Returns the median of each element of tuples."""
     return [statistics.median(values) for values in zip(*samples)]
+
+
+def mean_with_margin(samples):
+    """Returns the mean, and the half-width of its 95 % confidence interval."""
+    quantile = T_QUANTILES[min(len(samples) - 1, len(T_QUANTILES)) - 1]
+    return statistics.mean(samples), quantile * statistics.stdev(samples) / math.sqrt(len(samples))
 
 
 def print_table(title, header, rows):

@@ -20,7 +20,6 @@ import concurrent.futures
 import contextlib
 import http.server
 import itertools
-import math
 import shutil
 import statistics
 import subprocess
@@ -47,8 +46,6 @@ CASES = [
 COMMANDS = {"SET": ["SET", "k__rand_int__", "v" * 64], "GET": ["GET", "k__rand_int__"]}
 # Each cost compares the first build with the second.
 COSTS = {"control": ("control", "old"), "histograms": ("new", "old"), "tracing": ("traced", "new")}
-# The two-sided 95 % quantiles of Student's t distribution, by degrees of freedom from 1.
-T_QUANTILES = [12.71, 4.30, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23, 2.20, 2.18, 2.16, 2.14]
 
 
 class Sink(http.server.BaseHTTPRequestHandler):
@@ -129,9 +126,7 @@ def run_trial(options, builds, cases, samples):
 
 def cost(trials, name, base):
     """Returns the loss of rate in percent, and the half-width of its 95 % confidence interval."""
-    losses = [100 * (1 - trial[name] / trial[base]) for trial in trials]
-    quantile = T_QUANTILES[min(len(losses) - 1, len(T_QUANTILES)) - 1]
-    return statistics.mean(losses), quantile * statistics.stdev(losses) / math.sqrt(len(losses))
+    return comparison.mean_with_margin([100 * (1 - trial[name] / trial[base]) for trial in trials])
 
 
 def report(samples, goals):
