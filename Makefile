@@ -39,7 +39,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 	bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	migration-test library-test jobs-test tracking-test tracing-test portable-test \
-	bench-documents bench-commands clean soak
+	bench-changes bench-documents bench-commands clean soak
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-19s %s\n", $$1, $$2 }'
