@@ -50,7 +50,9 @@ class DocumentView {
       if (head.size === 0) fill(this.body, emptyState("Empty value", "The value has no bytes."));
       else if (head.bytes?.includes(0)) await this.showBytes(head);
       else await this.showLines(head);
-      this.body.querySelector(".target")?.scrollIntoView({ block: "center" });
+      const target = this.body.querySelector(".target");
+      const isBelow = target?.getBoundingClientRect().bottom > innerHeight;
+      if (isBelow) (target.querySelector("mark") ?? target).scrollIntoView({ block: "center" });
     } catch (error) {
       const absent = emptyState("No such key", "It may have been deleted, or have expired.");
       fill(this.body, error.status === 404 ? absent : errorNotice(error, () => this.load()));
@@ -98,10 +100,9 @@ class DocumentView {
     const link = (text, from) => from !== null && h("a.button", {
       href: addressOf(this.query, { ...this.key.parameters, ...this.target, from }),
     }, text);
-    const links = () => [link("Previous", earlier), link("Next", later)];
-    fill(this.body, notices,
-      h(".card.document", h("header", h("span.note", caption), h("span.actions", links())), rows),
-      h("nav.pager", { "aria-label": "Pages of the document" }, links()));
+    const header = h("header", h("span.key", this.key.name.split("/").at(-1)),
+      h("span.note", caption), link("Previous", earlier), link("Next", later));
+    fill(this.body, notices, h(".card.document", header, rows));
   }
 
   async showBytes(head) {

@@ -18,8 +18,9 @@ const reasons = {
 
 function lineRow(hit, key, query) {
   const isMatch = hit.type === "match";
+  const offset = hit.offset + (hit.matches[0]?.[0] ?? 0);
   const link = h(`a.number.${isMatch ? "stop" : ""}`, {
-    href: addressOf(query, { ...key.parameters, line: hit.line, offset: hit.offset }),
+    href: addressOf(query, { ...key.parameters, line: hit.line, offset }),
     tabindex: !isMatch && -1,
     "aria-label": `${key.name}, line ${hit.line}`,
   }, hit.line);

@@ -41,9 +41,9 @@ export function memberTable(members, waiting, rates) {
       figure(health?.hints),
       figure(health?.lastSyncMilliseconds, (age) => `${duration(age)} ago`));
   });
-  const headings = ["Name", "State", "Replicas", "Keys", "Memory", "Writes/s", "Hints", "In sync"];
+  const figures = ["Replicas", "Keys", "Memory", "Writes/s", "Hints", "Last sync"];
   return [
-    table("Members", headings, 2, rows),
+    table("Members", ["Name", "State", ...figures], 2, rows),
     waiting.map(({ name, address, reason }) =>
       h("p.placeholder", `${name} at ${address} is not a member yet: ${reason}.`)),
   ];

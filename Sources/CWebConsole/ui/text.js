@@ -41,7 +41,7 @@ export class Key {
   /** Returns the name with its last segment emphasised. */
   label() {
     const split = this.name.lastIndexOf("/", this.name.length - 2) + 1;
-    return [h("span.folder", this.name.slice(0, split)), this.name.slice(split)];
+    return [h("span.folder", this.name.slice(0, split)), h("wbr"), this.name.slice(split)];
   }
 }
 
