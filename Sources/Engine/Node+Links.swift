@@ -14,6 +14,7 @@ extension Node {
         context.peers.all[index].isDialingBack = false
         context.peers.all[index].health = PeerHealth()
         context.log(.debug, "link-up", ["peer": .text(context.peers.all[index].name)])
+        journalService.announce(to: peer, &context)
         reporter.sendReport(to: peer, &context, replica)
         sendRebalanceReport(to: peer)
         clockSync.requestTime(from: peer, &context)
@@ -86,6 +87,7 @@ extension Node {
         flushes.handleDisconnect(from: peer, &context, &replica)
         greps.failSearches(at: peer, &context, replica)
         keyspaceQueries.failAll(at: peer, &context, replica)
+        journalService.close(where: { $0.id.peer == peer }, &context)
         keyring.peerDisconnected(peer, &context)
         recovery.startPulls(&context, replica)
         context.spans.endCalls(to: peer)

@@ -46,6 +46,7 @@ extension Node {
             // A comparison in every epoch of a plan would keep any from finishing.
             if old == nil || new.plan == nil { antiEntropy.start(with: peer.id, &context) }
         }
+        journalService.adoptTopology(after: old, context, replica)
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
         reroute(changed)

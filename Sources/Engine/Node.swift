@@ -42,6 +42,8 @@ package struct Node: ~Copyable {
     var statusQueries = StatusQueries()
     /// Coordinates greps for clients and searches this node's data (rules G1–G4).
     package var greps = GrepCoordinator()
+    /// Keeps the journal of changed keys, and serves it to the coordinators of change feeds.
+    var journalService = JournalService()
     /// Serves requests about jobs, and works on their parts.
     var jobs = JobCoordinator()
     /// Builds the trigram indexes for grep.
@@ -90,7 +92,7 @@ package struct Node: ~Copyable {
     /// Set while `startupWait` is, so that the check before each request reads one Bool.
     var isHoldingRequests = false
     var startupWait: StartupWait?
-    private var nextMaintenance = Instant.start
+    var nextMaintenance = Instant.start
     /// Keys that this node does not own and has recently found to hold a large collection stored in
     /// chunks.
     var remoteChunkedKeys: Set<KeyHash> = []
@@ -185,7 +187,7 @@ package struct Node: ~Copyable {
         case .linkUp(let peer, let version): linkUp(peer, protocolVersion: version)
         case .linkDown(let peer): linkDown(peer)
         case .searched(let report): greps.onSearched(report, &context, &replica)
-        case .matched: break
+        case .matched(let outcomes): journalService.record(outcomes, &context)
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
         case .credentials(let result): handle(result)
         case .sessionClosed(let session):
@@ -288,6 +290,7 @@ package struct Node: ~Copyable {
         case .partitionReset(let partition):
             recovery.cancelPulls(PartitionSet([partition]))
             recovery.resume(&context, replica)
+        case .copiedWithoutJournal(let partition): journalService.raiseFloor(of: partition, context)
         case .flushPersisted(let number, let peer):
             flushes.acknowledge(number, for: peer, &context, &replica)
         case .metadataChanged:
@@ -327,120 +330,6 @@ package struct Node: ~Copyable {
             pubSub.pollSubscribers(query, for: .transaction(id), &context)
         case .subscribersPolled(let query, let counts, let id):
             atomicCommands.handleSubscriberCounts(counts, query, for: id, &context, &replica)
-        }
-    }
-
-    /// When the runtime must next deliver `.wake`. Any event can change this time.
-    package var nextWake: Instant {
-        // Compare in pairs, because `min` with more than three arguments allocates.
-        var next = min(context.gossip.nextWake, context.timers.next)
-        next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
-        next = min(next, min(nextJobStep, atomicCommands.forwarded.nextCheck))
-        next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
-        next = min(next, min(recovery.moves.resumeAt, nextRebalanceStep))
-        return min(
-            min(next, nextMaintenance), min(replica.maintenance.nextSliceAt, nextFastPathTimeout))
-    }
-
-    /// When the oldest pending fast-path read or write reaches the retry timeout.
-    private var nextFastPathTimeout: Instant {
-        let write = writes.fastPath.oldest.map { writes.fastPath[$0].startedAt } ?? .distantFuture
-        let read = reads.fastPath.oldest.map { reads.fastPath[$0].startedAt } ?? .distantFuture
-        let oldest = min(write, read)
-        return oldest == .distantFuture ? oldest : oldest + context.timeouts.retry
-    }
-
-    private mutating func wake() {
-        if context.gossip.nextWake <= context.now.instant {
-            stepGossip { $0.wake(now: $1, into: &$2) }
-        }
-        writes.handleFastPathTimeouts(&context)
-        reads.handleFastPathTimeouts(&context, &replica)
-        dispatchEvents()
-        for deadline in context.timers.takeDue(at: context.now.instant) {
-            dispatch(deadline)
-            dispatchEvents()
-        }
-        checkForwardedCommands()
-        advanceIngest()
-        reads.hedgeIfDue(&context, &replica)
-        clockSync.pollPeers(&context, &replica)
-        dispatchEvents()
-        if recovery.nextRetry <= context.now.instant { recovery.retry(&context, replica) }
-        if recovery.moves.resumeAt <= context.now.instant {
-            recovery.advanceMoves(&context, &replica)
-        }
-        if nextRebalanceStep <= context.now.instant { stepRebalance() }
-        if nextJobStep <= context.now.instant { stepJobs() }
-        if antiEntropy.nextDue <= context.now.instant {
-            antiEntropy.runDueComparisons(&context, replica)
-        }
-        if replica.maintenance.nextSliceAt <= context.now.instant {
-            replica.continueMaintenance(context)
-        }
-        if nextMaintenance <= context.now.instant {
-            nextMaintenance = context.now.instant + .milliseconds(100)
-            replica.beginMaintenance(context)
-            replica.persistProgress(&context)
-            reporter.tick(&context, replica)
-            indexer.tick(&context, &replica)
-            memoryMonitor.check(&context, replica)
-            tickRebalancing()
-            access.tick(&context)
-            context.tickSpans()
-            tickJobs()
-            handoff.tick(&context)
-            dispatchEvents()
-            replica.checkIsolation(context)
-            updateReplicaLag()
-            antiEntropy.reportLaggingOwners(&context)
-            antiEntropy.catchUp(&context, &replica)
-            writes.releaseSpareCapacity()
-            reads.releaseSpareCapacity()
-            atomicCommands.queues.releaseSpareCapacity()
-            context.replies.order.releaseSpareCapacity()
-            context.replies.budget.forgetSizes()
-            expireDeferredReads()
-            atomicCommands.resolveOverduePromises(&context, &replica)
-            atomicCommands.scanForOrphanChunks(&context, &replica)
-            replica.replyCache.expire(now: context.now.instant)
-            atomicCommands.updateBlockedKeys(&replica)
-            tickTracking()
-            pubSub.publishKeyEvents(&context, &replica)
-            dispatchEvents()
-            antiEntropy.expireExchanges(&context, replica)
-            tombstoneGC.handleRoundTimeouts(&context, &replica)
-            if tombstoneGC.isPollDue(&context, replica) {
-                tombstoneGC.startPoll(from: watermark, &context, &replica)
-            }
-            if context.configuration.plantedBug == .ageBasedPurge {
-                tombstoneGC.purgeByAge(&context, &replica)
-            }
-            antiEntropy.scrub(&context, &replica)
-        }
-    }
-
-    private mutating func dispatch(_ deadline: TimerEvent) {
-        switch deadline {
-        case .write(let id): writes.handleTimer(id, &context, &replica)
-        case .read(let id): reads.handleTimer(id, &context, &replica)
-        case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
-        case .atomicCommandRetry(let key): atomicCommands.endBackoff(key)
-        case .transactionRetry(let id): atomicCommands.resumeTransaction(id, &context, &replica)
-        case .pubSub(let number): pubSub.finish(number, &context)
-        case .flush(let number): flushes.handleTimeout(number, &context, &replica)
-        case .pull(let id): recovery.handlePullTimeout(id, &context, &replica)
-        case .fetch(let name): antiEntropy.resumeFetch(name, &context, replica)
-        case .grepStream(let id): greps.onStreamTimer(id, &context, replica)
-        case .deferredSearch(let search): greps.resumeDeferredSearch(search, &context, replica)
-        case .localSearch(let id): greps.onSearchTimer(id, &context)
-        case .keyspaceQuery(let id): keyspaceQueries.onTimeout(id, &context, replica)
-        case .statusQuery(let id): statusQueries.onTimeout(id, &context)
-        case .keyring(let id): keyring.onTimeout(id, &context)
-        case .formation: onFormationTimer()
-        case .recovery:
-            register.tick(&context)
-            if context.topologyVerifiedAt != nil { recovery.resume(&context, replica) }
         }
     }
 }

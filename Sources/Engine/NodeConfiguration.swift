@@ -238,6 +238,9 @@ public struct NodeLimits: Sendable {
     /// Maximum memory in bytes for each of the two tables of keys that clients cache. A full table
     /// invalidates its oldest keys. Default: 64 MiB.
     public var maxTrackingMemory = 64 << 20
+    /// Maximum memory in bytes for the journal of changed keys, from which the change feed reads. A
+    /// full journal drops its oldest entries. At most 4 GiB. Default: 64 MiB.
+    public var maxJournalMemory = 64 << 20
     /// Maximum number of greps that this node coordinates at once. Default: 64.
     public var maxConcurrentGreps = 64
     /// Maximum number of running or queued searches of this node's own data. Default: 64.
@@ -278,6 +281,9 @@ public struct NodeTimeouts: Sendable {
     /// The time after which a grep stream that its client does not read is closed. Default: 60
     /// seconds.
     public var idleStream = Duration.seconds(60)
+    /// The time for which the journal of changed keys stays active after its last reader, so that
+    /// the reader can resume from its cursor. Default: 1 hour.
+    public var journalRetention = Duration.seconds(3600)
 
     /// Creates the default timeouts.
     public init() {}

@@ -23,7 +23,8 @@ package struct KeyChange {
 }
 
 /// The source of all changes to a store's keys (rule I1). It records only what its listeners have
-/// asked for, and reports it when it has had to drop changes.
+/// asked for, and reports it when it has had to drop changes. The journal gets its changes
+/// directly, so the limits of a batch do not apply to it.
 package struct KeyChangeBuffer {
     /// Selects changes of all keys by their kind. Each level includes the previous one.
     package enum Filter: Int, Comparable, Sendable {
@@ -68,11 +69,17 @@ package struct KeyChangeBuffer {
     /// counted.
     private var watched: [KeyHash: Int] = [:]
     private var batch = Batch()
+    /// The journal of the change feed; nil while that has no readers.
+    package var journal: ChangeJournal? { didSet { updateActivity() } }
+
+    private mutating func updateActivity() {
+        isActive = filter > .none || !watched.isEmpty || journal != nil
+    }
 
     package mutating func setFilter(_ filter: Filter, for listener: Listener) {
         filters[listener.rawValue] = filter
         self.filter = filters.reduce(.none, max)
-        isActive = self.filter > .none || !watched.isEmpty
+        updateActivity()
     }
 
     package mutating func watch(_ hash: KeyHash) {
@@ -85,10 +92,16 @@ package struct KeyChangeBuffer {
         if watched.isEmpty { unwatchAll() }
     }
 
-    package mutating func unwatchAll() { (watched, isActive) = ([:], filter > .none) }
+    package mutating func unwatchAll() {
+        watched = [:]
+        updateActivity()
+    }
 
     /// Records that FLUSHALL was applied. The removed values are reported separately.
-    package mutating func recordFlush() { (batch.hasFlush, hasBatch) = (true, true) }
+    package mutating func recordFlush(upTo limit: HybridTimestamp) {
+        (batch.hasFlush, hasBatch) = (true, true)
+        journal?.appendFlush(upTo: .upperBound(limit))
+    }
 
     package mutating func take() -> Batch {
         defer { (batch, hasBatch) = (Batch(), false) }
@@ -100,11 +113,21 @@ package struct KeyChangeBuffer {
     mutating func record(
         _ source: RecordWriter.Source, _ hash: KeyHash, replacing stored: RecordView?, isCopy: Bool
     ) {
+        if let journal, !journal.isPaused, journal.records(source.key, source.contentType) {
+            // A tombstone with an expiry is another owner's copy of a value that has expired.
+            let isDelete = source.kind == .tombstone && source.expiry == nil
+            journal.append(
+                isDelete ? .delete : .set, source.key, hash, source.version,
+                contentType: isDelete ? .bytes : source.contentType, expiry: source.expiry)
+        }
+        guard filter > .none || !watched.isEmpty else { return }
         var kind: KeyChange.Kind =
             source.kind == .value ? .written(source.contentType) : .absentKeyDeleted
         if let stored, !stored.isTombstone {
             if stored.isExpired(at: source.version.clock.wall) {
-                record(.expired, of: stored, hash, isCopy: isCopy)
+                if !stored.contentType.isHidden {
+                    append(.expired, stored.key, hash, stored.version, isCopy: isCopy)
+                }
             } else if source.kind == .tombstone, !stored.contentType.isHidden {
                 kind = .deleted
             }
@@ -115,11 +138,17 @@ package struct KeyChangeBuffer {
 
     /// Records that a stored value has expired or is being removed.
     @inline(never)
-    mutating func record(
-        _ kind: KeyChange.Kind, of stored: RecordView, _ hash: KeyHash, isCopy: Bool = false
-    ) {
+    mutating func record(_ kind: KeyChange.Kind, of stored: RecordView, _ hash: KeyHash) {
         guard !stored.isTombstone, !stored.contentType.isHidden else { return }
-        append(kind, stored.key, hash, stored.version, isCopy: isCopy)
+        // An expired value can be purged or evicted before the scan has made it a tombstone.
+        if let journal, kind == .expired || stored.isExpired(at: journal.now),
+            journal.records(stored.key, stored.contentType)
+        {
+            journal.append(
+                .expire, stored.key, hash, stored.version, contentType: stored.contentType,
+                expiry: stored.expiry)
+        }
+        append(kind, stored.key, hash, stored.version, isCopy: false)
     }
 
     private mutating func append(

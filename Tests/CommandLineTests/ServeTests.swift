@@ -12,7 +12,7 @@ struct ServeTests {
     private static let all: [String] =
         [
             "--name", "x", "--cores", "2", "--grep-index", "off", "--grep-max-bytes", "5m",
-            "--tracking-memory", "3m",
+            "--tracking-memory", "3m", "--journal-memory", "2m", "--journal-retention", "90s",
             "--grep-max-concurrent", "7", "--compression", "all", "--listen", "127.0.0.2",
             "--port", "1",
             "--resp-port", "2",
@@ -78,6 +78,8 @@ struct ServeTests {
         #expect(!node.indexesForGrep)
         #expect(node.limits.maxSearchBytes == 5 << 20)
         #expect(node.limits.maxTrackingMemory == 3 << 20)
+        #expect(node.limits.maxJournalMemory == 2 << 20)
+        #expect(node.timeouts.journalRetention == .seconds(90))
         #expect(node.limits.maxConcurrentGreps == 7 && node.limits.maxConcurrentSearches == 7)
         #expect(node.repair.interval == .seconds(2))
         #expect(node.repair.bandwidth == 1 << 20)

@@ -1,22 +1,33 @@
 /// The components that handle the messages of the change feed.
 extension JournalSubscribeMessage {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.journalService.subscribe(self, as: .init(envelope), &node.context, &node.replica)
+    }
 }
 
 extension JournalCreditMessage {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.journalService.grant(self, to: .init(envelope), &node.context)
+    }
 }
 
 extension JournalCancelMessage {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.journalService.cancel(.init(envelope), &node.context)
+    }
 }
 
 extension JournalInspectMessage {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        let reply = node.journalService.inspect(self, &node.context, node.replica)
+        _ = node.context.send(reply, envelope.request, to: envelope.sender)
+    }
 }
 
 extension JournalActivationMessage {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.journalService.activate(for: remaining, &node.context, &node.replica)
+    }
 }
 
 // The coordinator's side.

@@ -39,15 +39,15 @@ extension ChangeFilter {
 
 /// Opens a subscription to the receiver's journal, and is the credit for batch 0.
 ///
-/// The owner activates its journal and those of its peers, and sends batch 0 at once, or as soon as
-/// a followed grep has searched the first unread entries. It ignores a duplicate. It closes the
-/// subscription when the link breaks, or after `NodeTimeouts.idleStream` without credit.
+/// The owner activates its journal and those of its peers, and at once sends batch 0, which has no
+/// entries. It ignores a duplicate. It closes the subscription
+/// when the link breaks, or after `NodeTimeouts.idleStream` without credit.
 ///
 /// Nothing is retransmitted. A coordinator that has waited for a batch for several
 /// `JournalBatchMessage.progressInterval`s cancels, and subscribes again under a new ID.
 struct JournalSubscribeMessage: Equatable {
     enum Start: Hashable {
-        /// The end of the journal. Batch 0 has no entries.
+        /// The end of the journal.
         case head
         /// The oldest entry that the journal still has.
         case oldest

@@ -98,6 +98,7 @@ package struct NodeMetrics: Sendable {
     package var rebalance = RebalanceMetrics()
     package var access = AccessMetrics()
     package var tracking = TrackingMetrics()
+    package var journal = JournalMetrics()
     package var ingest = IngestMetrics()
     package var http = HTTPMetrics()
     package var httpKeys = HTTPKeyMetrics()

@@ -14,6 +14,7 @@ package enum PrometheusRenderer {
         ingest(node, &report)
         replyBudget(node, &report)
         tracking(node, &report)
+        journal(node, &report)
         cluster(node, &report)
         health(node, &report)
         replicas(node, &report)

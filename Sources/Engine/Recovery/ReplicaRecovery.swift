@@ -309,6 +309,11 @@ extension ReplicaRecovery {
         _ pull: inout PartitionPull, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
         let partition = pull.partition
+        // A catch-up is journaled, so that the journal's floor can stay at the end of the copy.
+        let journal = pull.purpose == .catchUp ? nil : replica.store.keyChanges.journal
+        journal?.isPaused = true
+        defer { journal?.isPaused = false }
+        if journal != nil { context.events.append(.copiedWithoutJournal(partition)) }
         guard
             let merged = replica.mergeCopies(
                 records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,

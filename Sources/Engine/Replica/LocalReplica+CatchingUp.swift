@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import GrepvineGossip
 
 /// Detects that this replica may have missed writes, and that it has caught up (rule G2).
@@ -13,6 +14,7 @@ extension LocalReplica {
         let threshold = max(.milliseconds(150), min(Self.maxSilence, context.timeouts.retry))
         let wasPaused = next.instant - context.now.instant >= threshold
         context.now = next
+        store.keyChanges.journal?.now = next.wall
         if wasPaused { markAllBehind(context) }
     }
 

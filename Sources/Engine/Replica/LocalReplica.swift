@@ -210,7 +210,7 @@ extension LocalReplica {
         flushFences.flushedUpTo = max(flushFences.flushedUpTo, limit)
         for partition in Partition.all { reset(partition, upTo: limit) }
         promises.endAll(upTo: limit)
-        store.keyChanges.recordFlush()
+        store.keyChanges.recordFlush(upTo: limit)
         if isPersistent { persistence.awaitCheckpoint(flush: number, for: peer) }
         return !isPersistent
     }

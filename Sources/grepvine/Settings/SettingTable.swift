@@ -148,6 +148,16 @@ extension Setting {
             "Memory limit for each of the two tables of keys that clients cache; a full table "
                 + "invalidates its oldest keys."),
         Setting(
+            key: "journal.memory", .bytes((1 << 16)...(4 << 30)),
+            to: \.node.limits.maxJournalMemory, .limits, for: nodes,
+            "Memory limit for the journal of changed keys, from which the change feed reads; a "
+                + "full journal drops its oldest entries."),
+        Setting(
+            key: "journal.retention", .duration(.seconds(1)...(.seconds(30 * 86_400))),
+            to: \.node.timeouts.journalRetention, .limits, for: nodes,
+            "Time for which the journal of changed keys stays active after its last reader, so "
+                + "that the reader can resume from its cursor."),
+        Setting(
             key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
             for: nodes,
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "

@@ -1,0 +1,126 @@
+package import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+
+/// Timers and periodic work.
+extension Node {
+    /// When the runtime must next deliver `.wake`. Any event can change this time.
+    package var nextWake: Instant {
+        // Compare in pairs, because `min` with more than three arguments allocates.
+        var next = min(context.gossip.nextWake, context.timers.next)
+        next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
+        next = min(next, min(nextJobStep, atomicCommands.forwarded.nextCheck))
+        next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
+        next = min(next, journalService.nextStep(now: context.now.instant))
+        next = min(next, min(recovery.moves.resumeAt, nextRebalanceStep))
+        return min(
+            min(next, nextMaintenance), min(replica.maintenance.nextSliceAt, nextFastPathTimeout))
+    }
+
+    /// When the oldest pending fast-path read or write reaches the retry timeout.
+    private var nextFastPathTimeout: Instant {
+        let write = writes.fastPath.oldest.map { writes.fastPath[$0].startedAt } ?? .distantFuture
+        let read = reads.fastPath.oldest.map { reads.fastPath[$0].startedAt } ?? .distantFuture
+        let oldest = min(write, read)
+        return oldest == .distantFuture ? oldest : oldest + context.timeouts.retry
+    }
+
+    mutating func wake() {
+        if context.gossip.nextWake <= context.now.instant {
+            stepGossip { $0.wake(now: $1, into: &$2) }
+        }
+        writes.handleFastPathTimeouts(&context)
+        reads.handleFastPathTimeouts(&context, &replica)
+        dispatchEvents()
+        for deadline in context.timers.takeDue(at: context.now.instant) {
+            dispatch(deadline)
+            dispatchEvents()
+        }
+        checkForwardedCommands()
+        advanceIngest()
+        reads.hedgeIfDue(&context, &replica)
+        clockSync.pollPeers(&context, &replica)
+        dispatchEvents()
+        if recovery.nextRetry <= context.now.instant { recovery.retry(&context, replica) }
+        if recovery.moves.resumeAt <= context.now.instant {
+            recovery.advanceMoves(&context, &replica)
+        }
+        if nextRebalanceStep <= context.now.instant { stepRebalance() }
+        if nextJobStep <= context.now.instant { stepJobs() }
+        if journalService.nextStep(now: context.now.instant) <= context.now.instant {
+            journalService.step(&context, replica)
+            dispatchEvents()
+        }
+        if antiEntropy.nextDue <= context.now.instant {
+            antiEntropy.runDueComparisons(&context, replica)
+        }
+        if replica.maintenance.nextSliceAt <= context.now.instant {
+            replica.continueMaintenance(context)
+        }
+        if nextMaintenance <= context.now.instant {
+            nextMaintenance = context.now.instant + .milliseconds(100)
+            replica.beginMaintenance(context)
+            replica.persistProgress(&context)
+            reporter.tick(&context, replica)
+            indexer.tick(&context, &replica)
+            memoryMonitor.check(&context, replica)
+            tickRebalancing()
+            access.tick(&context)
+            context.tickSpans()
+            tickJobs()
+            handoff.tick(&context)
+            dispatchEvents()
+            replica.checkIsolation(context)
+            updateReplicaLag()
+            antiEntropy.reportLaggingOwners(&context)
+            antiEntropy.catchUp(&context, &replica)
+            writes.releaseSpareCapacity()
+            reads.releaseSpareCapacity()
+            atomicCommands.queues.releaseSpareCapacity()
+            context.replies.order.releaseSpareCapacity()
+            context.replies.budget.forgetSizes()
+            expireDeferredReads()
+            atomicCommands.resolveOverduePromises(&context, &replica)
+            atomicCommands.scanForOrphanChunks(&context, &replica)
+            replica.replyCache.expire(now: context.now.instant)
+            atomicCommands.updateBlockedKeys(&replica)
+            journalService.tick(&context, &replica)
+            tickTracking()
+            pubSub.publishKeyEvents(&context, &replica)
+            dispatchEvents()
+            antiEntropy.expireExchanges(&context, replica)
+            tombstoneGC.handleRoundTimeouts(&context, &replica)
+            if tombstoneGC.isPollDue(&context, replica) {
+                tombstoneGC.startPoll(from: watermark, &context, &replica)
+            }
+            if context.configuration.plantedBug == .ageBasedPurge {
+                tombstoneGC.purgeByAge(&context, &replica)
+            }
+            antiEntropy.scrub(&context, &replica)
+        }
+    }
+
+    private mutating func dispatch(_ deadline: TimerEvent) {
+        switch deadline {
+        case .write(let id): writes.handleTimer(id, &context, &replica)
+        case .read(let id): reads.handleTimer(id, &context, &replica)
+        case .writeRetry(let id): writes.handleResendTimer(id, &context, &replica)
+        case .atomicCommandRetry(let key): atomicCommands.endBackoff(key)
+        case .transactionRetry(let id): atomicCommands.resumeTransaction(id, &context, &replica)
+        case .pubSub(let number): pubSub.finish(number, &context)
+        case .flush(let number): flushes.handleTimeout(number, &context, &replica)
+        case .pull(let id): recovery.handlePullTimeout(id, &context, &replica)
+        case .fetch(let name): antiEntropy.resumeFetch(name, &context, replica)
+        case .grepStream(let id): greps.onStreamTimer(id, &context, replica)
+        case .deferredSearch(let search): greps.resumeDeferredSearch(search, &context, replica)
+        case .localSearch(let id): greps.onSearchTimer(id, &context)
+        case .keyspaceQuery(let id): keyspaceQueries.onTimeout(id, &context, replica)
+        case .statusQuery(let id): statusQueries.onTimeout(id, &context)
+        case .keyring(let id): keyring.onTimeout(id, &context)
+        case .formation: onFormationTimer()
+        case .recovery:
+            register.tick(&context)
+            if context.topologyVerifiedAt != nil { recovery.resume(&context, replica) }
+        }
+    }
+}

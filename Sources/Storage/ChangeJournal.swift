@@ -1,0 +1,235 @@
+package import GrepvineDistCore
+
+/// A bounded log of the keys and versions that a store has changed, without their values.
+///
+/// Entries are numbered from 0 by their offset. They are stored in blocks, each with fixed-size
+/// slots at its start and the keys at its end. At the memory limit the oldest block is reused, so
+/// an append allocates only while the journal grows.
+package final class ChangeJournal {
+    package enum Kind: UInt8, Sendable {
+        /// A write of a value, which may have expired since.
+        case set
+        case delete
+        /// The removal of an expired value. The version is that of the value.
+        case expire
+        /// FLUSHALL up to the version. The key is empty.
+        case flush
+    }
+
+    /// A view of one entry, valid until the next append.
+    package struct Entry {
+        package let offset: UInt64
+        package let key: UnsafeRawBufferPointer
+        fileprivate let slot: UnsafeMutablePointer<Slot>
+
+        package var kind: Kind { slot.pointee.kind }
+        package var version: Version { slot.pointee.version }
+        package var hash: KeyHash { slot.pointee.hash }
+        package var contentType: ContentType { slot.pointee.contentType }
+        /// The journal's `now` when the entry was appended.
+        package var time: WallTime { slot.pointee.time }
+
+        package var expiry: WallTime? {
+            slot.pointee.expiry.milliseconds == 0 ? nil : slot.pointee.expiry
+        }
+    }
+
+    fileprivate struct Slot {
+        let version: Version
+        let hash: KeyHash
+        let expiry: WallTime
+        let time: WallTime
+        let keyStart: UInt32
+        /// The distance back to the next entry in the index's bucket; 0 at the end of the chain.
+        var link: UInt32 = 0
+        let keyLength: UInt16
+        let kind: Kind
+        let contentType: ContentType
+    }
+
+    private struct Block {
+        let memory: UnsafeMutableRawBufferPointer
+        /// The offset of the block's first entry.
+        let first: UInt64
+    }
+
+    /// The highest memory limit. The distance between any two entries then fits into a link.
+    package static let maxMemoryLimit = 4 << 30
+
+    // One thread uses a journal, so these properties skip Swift's run-time exclusivity checks.
+    /// The time that new entries get.
+    @exclusivity(unchecked) package var now: WallTime
+    /// Set during a bulk copy, whose records are not journaled. Expiries are journaled even then.
+    @exclusivity(unchecked) package var isPaused = false
+    /// The offset of the next entry.
+    @exclusivity(unchecked) package private(set) var head: UInt64 = 0
+    /// The offset of the oldest entry.
+    @exclusivity(unchecked) package private(set) var oldest: UInt64 = 0
+    /// The time of the journal's creation, or of the last entry that was trimmed.
+    package private(set) var oldestTime: WallTime
+    /// The version of the highest flush, which may have been trimmed.
+    package private(set) var flushedUpTo = Version.zero
+
+    @exclusivity(unchecked) private var blocks: [Block] = []
+    /// The index of the block that was read last.
+    @exclusivity(unchecked) private var lastRead = 0
+    /// The last block, and the range of it that lies between its slots and its keys.
+    @exclusivity(unchecked) private var tail = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    @exclusivity(unchecked) private var free = (start: 0, end: 0)
+    private var blockBytes = 0
+    private let blockSize: Int
+    private let maxBlockBytes: Int
+
+    /// The index by key: for each bucket, the offset of its latest entry plus one. It is built at
+    /// the first lookup, and needs no update when entries are trimmed.
+    @exclusivity(unchecked) private var buckets: [UInt64] = []
+    private let bucketCount: Int
+    /// The offset of the first entry that is not in the index.
+    private var indexed: UInt64 = 0
+
+    /// - Parameter memoryLimit: The limit of `bytes`. Only an entry that is larger exceeds it.
+    package init(memoryLimit: Int, now: WallTime) {
+        let limit = min(max(256, memoryLimit), Self.maxMemoryLimit)
+        (self.now, oldestTime) = (now, now)
+        bucketCount = 1 << (Int.bitWidth - 1 - (limit / 128).leadingZeroBitCount)
+        maxBlockBytes = limit - bucketCount * 8
+        blockSize = min(max(128, limit / 16), 64 << 10)
+    }
+
+    deinit { for block in blocks { block.memory.deallocate() } }
+
+    /// The allocated memory.
+    package var bytes: Int { blockBytes + buckets.count * 8 }
+
+    /// Whether a change of a record belongs in the journal.
+    @inline(__always)
+    func records(_ key: UnsafeRawBufferPointer, _ contentType: ContentType) -> Bool {
+        !contentType.isHidden && !InternalKey.contains(key)
+    }
+
+    package func append(
+        _ kind: Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: Version,
+        contentType: ContentType = .bytes, expiry: WallTime? = nil
+    ) {
+        let size = MemoryLayout<Slot>.stride + key.count
+        if free.end - free.start < size { addBlock(fitting: size) }
+        let base = tail.baseAddress.unsafelyUnwrapped
+        free.end -= key.count
+        UnsafeMutableRawBufferPointer(start: base + free.end, count: key.count)
+            .copyMemory(from: key)
+        let slot = Slot(
+            version: version, hash: hash, expiry: expiry ?? WallTime(milliseconds: 0), time: now,
+            keyStart: UInt32(free.end), keyLength: UInt16(key.count), kind: kind,
+            contentType: contentType)
+        (base + free.start).initializeMemory(as: Slot.self, to: slot)
+        free.start += MemoryLayout<Slot>.stride
+        head += 1
+    }
+
+    package func appendFlush(upTo version: Version) {
+        flushedUpTo = max(flushedUpTo, version)
+        append(.flush, UnsafeRawBufferPointer(start: nil, count: 0), KeyHash(bits: 0), version)
+    }
+
+    /// Starts a block, and trims the oldest ones until it fits.
+    @inline(never)
+    private func addBlock(fitting entrySize: Int) {
+        let size = max(blockSize, entrySize)
+        var spare: UnsafeMutableRawBufferPointer?
+        while !blocks.isEmpty, blockBytes + size > maxBlockBytes {
+            let end = blocks.count > 1 ? blocks[1].first : head
+            (oldestTime, oldest) = (max(oldestTime, self[end - 1].time), end)
+            let memory = blocks.removeFirst().memory
+            (blockBytes, lastRead) = (blockBytes - memory.count, 0)
+            if spare == nil, memory.count == size { spare = memory } else { memory.deallocate() }
+        }
+        tail = spare ?? .allocate(byteCount: size, alignment: MemoryLayout<Slot>.alignment)
+        blocks.append(Block(memory: tail, first: head))
+        (blockBytes, free) = (blockBytes + size, (0, size))
+    }
+
+    /// The entry at an offset in `oldest..<head`. Reading in order takes constant time per entry.
+    package subscript(offset: UInt64) -> Entry {
+        precondition(offset >= oldest && offset < head, "\(offset) is outside \(oldest)..<\(head)")
+        if offset < blocks[lastRead].first
+            || lastRead + 1 < blocks.count && offset >= blocks[lastRead + 1].first
+        {
+            lastRead = blockIndex(of: offset)
+        }
+        let block = blocks[lastRead]
+        let base = block.memory.baseAddress.unsafelyUnwrapped
+        let slot = base.assumingMemoryBound(to: Slot.self) + Int(offset - block.first)
+        let key = UnsafeRawBufferPointer(
+            start: base + Int(slot.pointee.keyStart), count: Int(slot.pointee.keyLength))
+        return Entry(offset: offset, key: key, slot: slot)
+    }
+
+    private func blockIndex(of offset: UInt64) -> Int {
+        var (low, high) = (0, blocks.count - 1)
+        while low < high {
+            let middle = (low + high + 1) / 2
+            if blocks[middle].first <= offset { low = middle } else { high = middle - 1 }
+        }
+        return low
+    }
+}
+
+// The index by key.
+extension ChangeJournal {
+    /// Returns a key's latest write or delete, and its latest expiry if that is later. The call
+    /// first indexes the entries that were appended since the previous one.
+    package func latestEntries(of key: UnsafeRawBufferPointer, _ hash: KeyHash)
+        -> (write: Entry?, expiry: Entry?)
+    {
+        updateIndex()
+        var (next, expiry) = (first(inBucketOf: hash), Entry?.none)
+        while let entry = next {
+            if entry.hash == hash, entry.key.elementsEqual(key) {
+                guard entry.kind == .expire else { return (entry, expiry) }
+                expiry = expiry ?? entry
+            }
+            next = successor(of: entry)
+        }
+        return (nil, expiry)
+    }
+
+    private func updateIndex() {
+        if buckets.isEmpty { buckets = Array(repeating: 0, count: bucketCount) }
+        for offset in max(indexed, oldest)..<head {
+            let entry = self[offset]
+            guard entry.kind != .flush else { continue }
+            let bucket = bucket(of: entry.hash)
+            if buckets[bucket] > oldest {
+                entry.slot.pointee.link = UInt32(offset + 1 - buckets[bucket])
+                // Only a recent predecessor is read, because it is in the CPU's cache.
+                if entry.slot.pointee.link < 1 << 14 { unlinkSuperseded(by: entry) }
+            }
+            buckets[bucket] = offset + 1
+        }
+        indexed = head
+    }
+
+    /// Skips the next entry of the chain if it has the same key, so that a key which is written
+    /// often does not lengthen the lookups of other keys.
+    private func unlinkSuperseded(by entry: Entry) {
+        guard entry.kind != .expire, let next = successor(of: entry), next.hash == entry.hash,
+            next.key.elementsEqual(entry.key)
+        else { return }
+        entry.slot.pointee.link = successor(of: next).map { UInt32(entry.offset - $0.offset) } ?? 0
+    }
+
+    private func bucket(of hash: KeyHash) -> Int {
+        Int(truncatingIfNeeded: hash.bits) & (bucketCount - 1)
+    }
+
+    private func first(inBucketOf hash: KeyHash) -> Entry? {
+        let end = buckets[bucket(of: hash)]
+        return end > oldest ? self[end - 1] : nil
+    }
+
+    private func successor(of entry: Entry) -> Entry? {
+        let distance = UInt64(entry.slot.pointee.link)
+        return distance > 0 && entry.offset - distance >= oldest
+            ? self[entry.offset - distance] : nil
+    }
+}
