@@ -78,6 +78,17 @@ struct FeedProgressTests {
         #expect(admitted([.of("a", 1_000_001)], "c2", by: &progress) == [])
     }
 
+    @Test("a listing with more keys than it can remember cannot be resumed until it has ended")
+    func listingLimit() {
+        var progress = FeedProgress(.existing, maxListedKeys: 2)
+        _ = admitted([], "anchor", by: &progress)
+        let canResume = [.of("a", 1), .of("b", 1), .of("c", 1), ChangeEvent.endOfExisting].map {
+            _ = admitted([$0], nil, by: &progress)
+            return progress.canResume
+        }
+        #expect(canResume == [true, true, false, true])
+    }
+
     @Test("a node that keeps missing partitions is left, later each time")
     func missingPartitions() {
         var failover = FeedFailover(retryFor: .seconds(60))

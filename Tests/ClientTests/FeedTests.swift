@@ -91,21 +91,21 @@ struct FeedTests {
         await hooks.events.first { $0.contains { $0.name == "feed-interrupted" } }
     }
 
-    @Test("an interrupted listing continues after its last key, and loses no change before it")
+    @Test("an interrupted listing neither repeats nor loses a key, in any order of keys")
     func interruptedListing() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let requests = serve(
             cluster,
             [
-                batch([], "anchor"), batch([.of("a", 1), .of("b", 1), .of("c", 1)], nil), .close,
+                batch([], "anchor"), batch([.of("a", 1), .of("c", 1)], nil), .close,
                 batch(
                     [.of("b", 2), .of("c", 1), .of("d", 3), .endOfExisting, .of("e", 4)], "late"),
                 batch([.of("a", 2, .delete), .of("b", 2), .of("d", 3), .of("e", 4)], "c1"),
             ])
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
             let text = try await read(client.changes(from: .existing), through: "c1")
-            #expect(text == "set:a1 set:b1 set:c1 set:d3 end anchor delete:a2 set:b2 set:e4 c1")
+            #expect(text == "set:a1 set:c1 set:b2 set:d3 end anchor delete:a2 set:e4 c1")
         }
         #expect(starts(requests) == [.now, .existing, .existing, .cursor("anchor")])
     }

@@ -4,8 +4,9 @@ import GrepvineDistCore
 /// which of its events are new.
 ///
 /// A stream has no cursor while it lists the existing keys. The reader therefore takes a cursor
-/// before the listing. If the listing is interrupted, it lists again, skips the keys up to the last
-/// one that it delivered, and then reads the changes from that cursor.
+/// before the listing. If the listing is interrupted, it lists again, skips the versions that it
+/// has delivered, and then reads the changes from that cursor. The last key is not enough for this,
+/// because a node lists partitions that it could not reach after the others.
 struct FeedProgress {
     private enum Phase {
         /// The reader waits for the cursor that precedes the listing.
@@ -18,16 +19,25 @@ struct FeedProgress {
     /// Leaving such versions out of `delivered` keeps a long listing from displacing the others.
     private static let settledAge = Duration.seconds(60)
 
+    /// The number of existing keys up to which an interrupted listing can be resumed. Their hashes
+    /// take 16 MiB.
+    static let maxListedKeys = 1_000_000
+
+    private let maxListedKeys: Int
     private var phase: Phase
     private var cursor: String?
     private var delivered = DeliveredVersions()
     private var lastFlush = Version.zero
     private var settledBefore: WallTime?
-    private var lastListedKey: Key?
-    /// The last key of the interrupted listings; nil if they delivered none.
-    private var skipsThrough: Key?
+    /// The hashes of the keys and versions that the listing has delivered, up to the limit.
+    private var listed: Set<Int> = []
+    /// Whether a new stream can continue without repeating the listing's keys.
+    private(set) var canResume = true
+    /// Whether an interrupted listing has delivered keys.
+    private var isRelisting = false
 
-    init(_ start: GrepvineFeedStart) {
+    init(_ start: GrepvineFeedStart, maxListedKeys: Int = Self.maxListedKeys) {
+        self.maxListedKeys = maxListedKeys
         phase = start == .existing ? .anchoring : .following
         if case .cursor(let given) = start { cursor = given }
     }
@@ -38,7 +48,7 @@ struct FeedProgress {
     /// Returns the start of a new stream, whose batches follow.
     mutating func beginStream() -> GrepvineFeedStart {
         delivered.beginStream()
-        skipsThrough = lastListedKey
+        isRelisting = !listed.isEmpty
         return phase == .listing ? .existing : cursor.map(GrepvineFeedStart.cursor) ?? .now
     }
 
@@ -54,7 +64,7 @@ struct FeedProgress {
             return phase == .anchoring
         }
         var rewinds = false
-        if phase == .listing, skipsThrough != nil,
+        if phase == .listing, isRelisting,
             let end = batch.events.firstIndex(of: .endOfExisting)
         {
             batch.events.removeSubrange((end + 1)...)
@@ -76,15 +86,16 @@ struct FeedProgress {
             return version > lastFlush
         case .gap: return true
         case .endOfExisting:
-            phase = .following
+            (phase, listed, canResume) = (.following, [], true)
             return true
         }
     }
 
     private mutating func admit(_ key: Key, _ version: Version, isGone: Bool) -> Bool {
         if phase == .listing {
-            if let skipsThrough, key <= skipsThrough { return false }
-            lastListedKey = key
+            let hash = GrepQuery.KeyVersion(key, version).hashValue
+            guard !listed.contains(hash) else { return false }
+            if listed.count < maxListedKeys { listed.insert(hash) } else { canResume = false }
             if let settledBefore, version.clock.wall < settledBefore { return true }
         }
         return delivered.insert(key, version, isGone: isGone)

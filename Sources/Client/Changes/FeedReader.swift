@@ -117,6 +117,12 @@ package final class FeedReader {
             throw Failure(
                 .notEnabled, "the node runs an older release, which has no change feed; upgrade it")
         }
+        guard progress.canResume else {
+            throw Failure(
+                failure.code,
+                "the feed was interrupted after more than \(FeedProgress.maxListedKeys) existing"
+                    + " keys, and must be started again: \(failure.message)")
+        }
         if wasOpen { recordInterruption(failure.code.rawValue) }
         try await client.backOff(failover.failures + 3)
     }
