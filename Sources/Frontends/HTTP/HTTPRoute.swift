@@ -58,6 +58,7 @@ struct HTTPRoute: Sendable {
         cluster,
         description,
         ingest,
+        mcp,
         console,
     ].flatMap { $0 }
 

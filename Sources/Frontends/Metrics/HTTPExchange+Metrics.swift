@@ -2,13 +2,11 @@ import GrepvineDistCore
 
 extension HTTPExchange {
     /// The index in `HTTPRoute.table` of each route, and whether its requests are timed. The
-    /// response of a grep or a change feed is a stream.
+    /// response of a grep or a change feed is a stream, and an MCP call may wait for changes.
     private static let operations = Dictionary(
         uniqueKeysWithValues: HTTPRoute.table.enumerated().map { number, route in
-            (
-                route.name,
-                (number, !(HTTPRoute.grep + HTTPRoute.changes).contains { $0.name == route.name })
-            )
+            let untimed = HTTPRoute.grep + HTTPRoute.changes + HTTPRoute.mcp
+            return (route.name, (number, !untimed.contains { $0.name == route.name }))
         })
 
     /// Notes this finished request for the metrics.

@@ -85,6 +85,12 @@ extension Command {
                 "watch --existing --once --json --cursor-file sync.cursor",
                 "print all keys in the first run, and the changes since then in each later one"),
         ],
+        "mcp": [
+            UsageExample("mcp", "let an agent search and read the local cluster"),
+            UsageExample(
+                "mcp --write --server a,b,c --tls-ca ca.pem --token-file agent.token",
+                "also let it change the keys that its token allows"),
+        ],
         "jobs": [
             UsageExample("jobs", "list the running and the recently finished jobs"),
             UsageExample("jobs --json", "print one JSON object for each job"),

@@ -5,7 +5,7 @@ import GrepvineServer
 /// The table of all settings of all commands, in the order used by help and `config show`.
 extension Setting {
     static let all: [Setting] =
-        serve + chaos + repair + rebalance + gossip + tracing + tls + connection + credentials
+        serve + mcp + chaos + repair + rebalance + gossip + tracing + tls + connection + credentials
         + access + topology + grep + load + importAndExport + migration + bench + general
         + prefixRules + certificates + clientEndpoint + jobs + watch
 
@@ -224,7 +224,7 @@ extension Setting {
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
-            "import", "export", "watch",
+            "mcp", "import", "export", "watch",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]

@@ -39,14 +39,17 @@ struct KeyListingPage {
     private(set) var room: Int
     /// Whether an entry was left out because the page is full.
     private(set) var hasOverflowed = false
-    private var keys: [(key: Key, version: Version)] = []
-    private var commonPrefixes: [[UInt8]] = []
-    private var bytes = 0
+    private(set) var keys: [(key: Key, version: Version)] = []
+    private(set) var commonPrefixes: [[UInt8]] = []
+    /// The bytes of entries after which the page ends.
+    private var remainingBytes: Int
+    private let entryOverhead: Int
 
-    /// A page ends when its names have this many bytes.
-    static let maxBytes = 1 << 20
-
-    init(prefix: [UInt8], delimiter: [UInt8], limit: Int, after position: Position?) {
+    init(
+        prefix: [UInt8], delimiter: [UInt8], limit: Int, after position: Position?, maxBytes: Int,
+        entryOverhead: Int
+    ) {
+        (remainingBytes, self.entryOverhead) = (maxBytes, entryOverhead)
         (self.prefix, self.delimiter, room, self.position) = (prefix, delimiter, limit, position)
     }
 
@@ -61,8 +64,8 @@ struct KeyListingPage {
         let name = end.map { Array(key.bytes[..<$0]) } ?? key.bytes
         if end == nil { keys.append((key, version)) } else { commonPrefixes.append(name) }
         position = Position(name, isCommonPrefix: end != nil)
-        bytes += name.count
-        room = bytes < Self.maxBytes ? room - 1 : 0
+        remainingBytes -= name.count + entryOverhead
+        room = remainingBytes > 0 ? room - 1 : 0
     }
 
     /// Returns the body of the response.

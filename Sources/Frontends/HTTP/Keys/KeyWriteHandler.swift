@@ -54,7 +54,8 @@ struct KeyWriteHandler: HTTPHandler {
         }
         call.submit(
             isConditional
-                ? conditional(setCommand(value, type))
+                ? conditional(
+                    AtomicCommand(setting: value, type ?? (isEdit ? nil : .bytes), expiration))
                 : .set(key, value: value, type ?? .bytes, expiration, level), &node)
     }
 
@@ -128,14 +129,6 @@ struct KeyWriteHandler: HTTPHandler {
             request.key, AtomicCommand(batching: commands, if: .meets(request.precondition)))
     }
 
-    private func setCommand(_ value: [UInt8], _ type: ContentType?) -> AtomicCommand {
-        var options =
-            type.map { ["CONTENTTYPE", "\($0.rawValue)"] } ?? (isEdit ? ["KEEPTYPE"] : [])
-        if expiration == .keep { options.append("KEEPTTL") }
-        if case .after(let time) = expiration { options += ["PX", "\(time.wholeMilliseconds)"] }
-        return AtomicCommand([Array("set".utf8), value] + options.map { Array($0.utf8) })
-    }
-
     private static func expiration(_ text: String?) throws(HTTPProblem) -> Expiration? {
         guard let text else { return nil }
         if text == "keep" { return .keep }
@@ -145,5 +138,15 @@ struct KeyWriteHandler: HTTPHandler {
                     + " from 1ms to 100 years")
         }
         return lifetime.duration.map(Expiration.after) ?? .never
+    }
+}
+
+extension AtomicCommand {
+    /// Creates the SET command for a value. A nil type keeps that of the existing string.
+    init(setting value: [UInt8], _ type: ContentType?, _ expiration: Expiration) {
+        var options = type.map { ["CONTENTTYPE", "\($0.rawValue)"] } ?? ["KEEPTYPE"]
+        if expiration == .keep { options.append("KEEPTTL") }
+        if case .after(let time) = expiration { options += ["PX", "\(time.wholeMilliseconds)"] }
+        self.init([Array("set".utf8), value] + options.map { Array($0.utf8) })
     }
 }

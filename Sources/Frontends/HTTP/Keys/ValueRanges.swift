@@ -36,6 +36,8 @@ struct LineRange: Equatable {
     private let first: Int
     private let last: Int
 
+    init(_ numbers: ClosedRange<Int>) { (first, last) = (numbers.lowerBound, numbers.upperBound) }
+
     /// Parses `FIRST-LAST`, `FIRST-` or a single number. Returns nil for any other text.
     init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)

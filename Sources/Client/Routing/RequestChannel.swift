@@ -1,0 +1,60 @@
+package import GrepvineDistCore
+
+/// A sequence of untyped requests, for a state machine that also runs inside a node. Each request
+/// goes to an owner of its key, to the connection of the open stream, or else to any node.
+package struct RequestChannel: Sendable {
+    private let client: Client
+    /// The request that closes the open stream, and the token of its connection.
+    private var stream: (cancel: Request, connection: UInt64)?
+
+    package init(_ client: Client) { self.client = client }
+
+    /// Sends a request and returns the response, which is a failure if the call fails.
+    package mutating func send(_ request: Request) async -> Response {
+        let (target, timeout) = route(request)
+        do {
+            let reply = try await client.reply(to: request, from: target, timeout: timeout)
+            let response = try reply.response()
+            stream = Self.cancellation(after: request, response).map { ($0, reply.connection) }
+            return response
+        } catch let failure as Failure where failure.isUnknownRequest {
+            let text = "the node runs an older release, so all members must be upgraded first"
+            return .failure(Failure(.notEnabled, text))
+        } catch {
+            close()
+            return .failure(Failure(callError: error))
+        }
+    }
+
+    /// Closes the open stream, without waiting for the node.
+    package mutating func close() {
+        guard let (cancel, connection) = stream.take() else { return }
+        // The error is ignored: a stopped client has closed the connection, and so the stream.
+        _ = try? client.submit(
+            cancel, to: .connection(connection), timeout: client.configuration.timeout,
+            isInternal: true)
+    }
+
+    private func route(_ request: Request) -> (PendingCall.Target, timeout: Duration?) {
+        let streamTimeout = client.configuration.grepTimeout
+        switch request {
+        case .get(let key, _, _), .set(let key, _, _, _, _, _), .delete(let key, _, _),
+            .atomic(let key, _), .prefixRule(let key):
+            return (.owner(Partition(of: key)), nil)
+        case .grepNext, .grepCancel, .changesNext, .changesCancel:
+            return (.connection(stream?.connection ?? 0), streamTimeout)
+        case .grep, .changes: return (.anyNode(first: nil), streamTimeout)
+        default: return (.anyNode(first: nil), nil)
+        }
+    }
+
+    /// Returns the request that closes the stream which a response leaves open, if there is one.
+    private static func cancellation(after request: Request, _ response: Response) -> Request? {
+        switch (request, response) {
+        case (.changesCancel, _): nil
+        case (_, .hits(let batch)) where batch.summary == nil: .grepCancel(stream: batch.stream)
+        case (_, .changes(let batch)): .changesCancel(stream: batch.stream)
+        default: nil
+        }
+    }
+}

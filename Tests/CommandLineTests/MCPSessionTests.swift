@@ -1,0 +1,60 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineFrontends
+import GrepvineServer
+import Testing
+
+@testable import grepvine
+
+@Suite("MCP over standard input and output")
+struct MCPSessionTests {
+    private let output = BufferedOutput(isTerminal: false)
+
+    private var replies: [String] {
+        output.written.split(separator: 10).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    private static func call(_ id: Int, _ tool: String, _ arguments: String = "") -> [UInt8] {
+        let parameters = #"{"name":"\#(tool)","arguments":{\#(arguments)}}"#
+        return Array(
+            #"{"jsonrpc":"2.0","id":\#(id),"method":"tools/call","params":\#(parameters)}"#.utf8)
+    }
+
+    @Test("the tools reach a node through the client")
+    func tools() async throws {
+        let node = try SingleNodeFixture()
+        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+            let session = MCPStdioSession(MCPServer(allowsWrites: true), client, output: output)
+            for (tool, arguments, expected) in [
+                ("write", #""key":"a/k","content":"one two""#, "Wrote a/k"),
+                ("edit", #""key":"a/k","old_text":"two","new_text":"2""#, "Replaced 1"),
+                ("grep", #""pattern":"\\d""#, "1:one 2"), ("list", #""delimiter":"/""#, "a/"),
+                ("delete", #""prefix":"a/""#, "Deleted 1"), ("read", #""key":"a/k""#, "not-found"),
+            ] {
+                session.receive(Self.call(1, tool, arguments))
+                #expect(await session.finish(within: .seconds(60)))
+                #expect(replies.last?.contains(expected) == true, "\(replies)")
+            }
+        }
+        withExtendedLifetime(node) {}
+    }
+
+    @Test("waiting calls are bounded, delay no other message, and end without a reply if cancelled")
+    func cancellation() async {
+        // The calls of a client that is never started wait until their timeout.
+        let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
+        let session = MCPStdioSession(MCPServer(allowsWrites: false), client, output: output)
+        for id in [0] + Array(0...MCPStdioSession.maxCalls) {
+            session.receive(Self.call(id, "list"))
+        }
+        #expect(replies.count == 2 && replies[0].contains("-32600"))
+        #expect(replies.last?.contains("overloaded") == true)
+        for id in 0..<MCPStdioSession.maxCalls {
+            let note = #""method":"notifications/cancelled","params":{"requestId":\#(id)}"#
+            session.receive(Array(#"{"jsonrpc":"2.0",\#(note)}"#.utf8))
+        }
+        #expect(await session.finish(within: .seconds(20)))
+        session.receive(Self.call(0, "list"))
+        #expect(await !session.finish(within: .zero) && replies.count == 2)
+    }
+}
