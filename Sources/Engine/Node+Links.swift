@@ -88,6 +88,7 @@ extension Node {
         greps.failSearches(at: peer, &context, replica)
         keyspaceQueries.failAll(at: peer, &context, replica)
         journalService.close(where: { $0.id.peer == peer }, &context)
+        feeds.handleDisconnect(from: peer)
         keyring.peerDisconnected(peer, &context)
         recovery.startPulls(&context, replica)
         context.spans.endCalls(to: peer)

@@ -6,6 +6,7 @@ import GrepvineStorage
 extension Node {
     /// When the runtime must next deliver `.wake`. Any event can change this time.
     package var nextWake: Instant {
+        if hasFeedWork { return context.now.instant }
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
         next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
@@ -85,6 +86,7 @@ extension Node {
             replica.replyCache.expire(now: context.now.instant)
             atomicCommands.updateBlockedKeys(&replica)
             journalService.tick(&context, &replica)
+            feeds.tick(&context)
             tickTracking()
             pubSub.publishKeyEvents(&context, &replica)
             dispatchEvents()
@@ -98,6 +100,7 @@ extension Node {
             }
             antiEntropy.scrub(&context, &replica)
         }
+        if isBatching, hasFeedWork { stepFeeds() }
     }
 
     private mutating func dispatch(_ deadline: TimerEvent) {

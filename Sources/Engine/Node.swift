@@ -44,6 +44,8 @@ package struct Node: ~Copyable {
     package var greps = GrepCoordinator()
     /// Keeps the journal of changed keys, and serves it to the coordinators of change feeds.
     var journalService = JournalService()
+    /// Coordinates the change feeds and followed greps of clients (rules F1–F5).
+    var feeds = FeedCoordinator()
     /// Serves requests about jobs, and works on their parts.
     var jobs = JobCoordinator()
     /// Builds the trigram indexes for grep.
@@ -195,6 +197,7 @@ package struct Node: ~Copyable {
             context.spans.endRequests(of: session)
             access.logins.cancel(session)
             greps.closeStreams(of: session, &context)
+            feeds.closeStreams(of: session, &context)
             releaseChunkedReads(of: session)
             cancelWaitingReads(of: session)
             cancelIngest(of: session)
@@ -314,6 +317,8 @@ package struct Node: ~Copyable {
             writes.handleConflictRead(outcome, of: id, &context, &replica)
         case .readFinished(let key, .trackedGet(let id), let outcome):
             finishTrackedRead(key, id, outcome)
+        case .readFinished(_, .feed(let id), let outcome):
+            feeds.recipient(of: id)?.finishRead(id, outcome, &context)
         case .trackedWritesBegan(let keys, let session): beginOwnWrites(of: keys, by: session)
         case .trackedTransactionFinished(let transaction): finish(transaction)
         case .readFinished(let key, let purpose, let outcome):

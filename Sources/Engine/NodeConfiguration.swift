@@ -241,6 +241,8 @@ public struct NodeLimits: Sendable {
     /// Maximum memory in bytes for the journal of changed keys, from which the change feed reads. A
     /// full journal drops its oldest entries. At most 4 GiB. Default: 64 MiB.
     public var maxJournalMemory = 64 << 20
+    /// Maximum number of change feeds and followed greps that this node coordinates at once.
+    package var maxChangeStreams = 512
     /// Maximum number of greps that this node coordinates at once. Default: 64.
     public var maxConcurrentGreps = 64
     /// Maximum number of running or queued searches of this node's own data. Default: 64.

@@ -43,7 +43,7 @@ extension AtomicCommandCoordinator {
             handleRecoveryRead(requestID, outcome, &context, &replica)
         case .chunk(let collection, let name):
             handleChunkRead(name, of: collection, outcome, &context, &replica)
-        case .get, .trackedGet, .delete, .expire, .set, .writeConflict: break
+        case .get, .trackedGet, .feed, .delete, .expire, .set, .writeConflict: break
         }
     }
 

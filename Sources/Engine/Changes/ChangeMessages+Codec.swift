@@ -82,7 +82,7 @@ extension JournalBatchMessage: DecodablePeerMessage {
         var body = ByteWriter(capacity: 64 + 96 * entries.count)
         body.write(number)
         body.write(status.rawValue)
-        body.write(flags: followsHole, isAtHead, coverage != nil)
+        body.write(flags: followsHole, isAtHead, coverage != nil, isInSync)
         body.write(reached)
         body.write(time: reachedTime)
         body.write(oldest)
@@ -103,7 +103,7 @@ extension JournalBatchMessage: DecodablePeerMessage {
         var reader = ByteReader(Array(body))
         guard let number = reader.readUInt64(),
             let status = reader.readUInt8().flatMap(Status.init(rawValue:)),
-            let flags = reader.readUInt8(), flags < 8, let reached = reader.readPosition(),
+            let flags = reader.readUInt8(), flags < 16, let reached = reader.readPosition(),
             let reachedTime = reader.readTime(), let oldest = reader.readUInt64(),
             let oldestTime = reader.readTime()
         else { return nil }
@@ -113,7 +113,7 @@ extension JournalBatchMessage: DecodablePeerMessage {
         self.init(
             number: number, status: status, followsHole: flags & 1 != 0, entries: entries,
             reached: reached, reachedTime: reachedTime, isAtHead: flags & 2 != 0, oldest: oldest,
-            oldestTime: oldestTime, coverage: coverage)
+            oldestTime: oldestTime, coverage: coverage, isInSync: flags & 8 != 0)
     }
 
     /// Reads the entries, and the list of their hits that ends the body.
@@ -280,8 +280,11 @@ extension WallTime {
 }
 
 extension ByteWriter {
-    fileprivate mutating func write(flags first: Bool, _ second: Bool, _ third: Bool) {
-        write(UInt8(first ? 1 : 0) | UInt8(second ? 2 : 0) | UInt8(third ? 4 : 0))
+    fileprivate mutating func write(
+        flags first: Bool, _ second: Bool, _ third: Bool, _ fourth: Bool = false
+    ) {
+        let low = UInt8(first ? 1 : 0) | UInt8(second ? 2 : 0)
+        write(low | UInt8(third ? 4 : 0) | UInt8(fourth ? 8 : 0))
     }
 
     fileprivate mutating func write(_ position: JournalPosition) {

@@ -33,9 +33,13 @@ extension JournalActivationMessage {
 // The coordinator's side.
 
 extension JournalBatchMessage {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.feeds.recipient(of: envelope.request)?.receive(self, envelope, &node.context)
+    }
 }
 
 extension JournalInspectReply {
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {}
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.feeds.recipient(of: envelope.request)?.inspection?.receive(self, envelope)
+    }
 }

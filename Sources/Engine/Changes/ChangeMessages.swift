@@ -142,6 +142,8 @@ struct JournalBatchMessage: Equatable {
     var oldestTime = WallTime(milliseconds: 0)
     /// The coverage of the partitions, in batch 0 and within a `progressInterval` of a change.
     var coverage: JournalCoverage?
+    /// Whether the owner has every acknowledged write of its partitions, as far as it knows.
+    var isInSync = false
 }
 
 /// The time for which a journal has recorded everything that its node stored in each partition.

@@ -14,6 +14,8 @@ package struct ClientReplies: ~Copyable {
     package var budget = ReplyBudget()
     /// The responses to the requests that this node has issued for jobs.
     var forJobs: [(number: UInt64, response: Response)] = []
+    /// The responses to the greps of streams of changes.
+    var forFeeds: [(number: UInt64, response: Response)] = []
     /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
     /// runtime has taken the effects.
     private var valueBytes = 0
@@ -27,6 +29,7 @@ package struct ClientReplies: ~Copyable {
             order.complete(id.keyOrderTicket, wrote: response.version)
         }
         if id.session == RequestID.ingestSession { return ingest.add(response, to: id.number) }
+        if id.session == RequestID.feedSession { return forFeeds.append((id.number, response)) }
         var id = id
         id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
@@ -63,6 +66,8 @@ extension RequestID {
     static let ingestSession = UInt64.max - 22
     /// The requests of jobs, each of which has a continuation in `JobCoordinator`.
     static let jobSession = UInt64.max - 23
+    /// The greps of streams of changes.
+    static let feedSession = UInt64.max - 24
 }
 
 extension Response {

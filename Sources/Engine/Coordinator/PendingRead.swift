@@ -10,6 +10,8 @@ struct PendingRead {
         case get(RequestID, [RequestID])
         /// The read of a client that caches the result.
         case trackedGet(RequestID)
+        /// The read of a changed value for a stream of changes.
+        case feed(UInt64)
         /// A delete. It writes a tombstone after the read, and reports whether the key had a value.
         case delete(RequestID, Consistency, retrying: Version?)
         /// A change of expiry, which rewrites the value that was read.

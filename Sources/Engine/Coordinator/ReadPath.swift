@@ -282,7 +282,7 @@ struct ReadPath: ~Copyable {
     ) {
         switch read.purpose {
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet:
+            .trackedGet, .feed:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
         default: break
         }
@@ -314,7 +314,7 @@ struct ReadPath: ~Copyable {
                 level: level, request, until: read.deadline, &context)
         case .expire(let change): expire(read, outcome, change, &context, replica)
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet:
+            .trackedGet, .feed:
             break
         case .set(let request, var mutation, let level, let keepsExpiry):
             if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
@@ -346,7 +346,7 @@ extension PendingRead.Purpose {
         case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
         case .expire(let change): change.request
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet:
+            .trackedGet, .feed:
             nil
         }
     }

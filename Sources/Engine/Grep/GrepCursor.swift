@@ -10,7 +10,6 @@ package struct GrepCursor: Equatable {
     var notBefore: WallTime?
 
     private static let format: UInt8 = 1
-    private static let tagSize = 16
     /// Maximum length of the encoded cursor in characters: the longest key plus the other fields,
     /// in Base64.
     package static let maxLength = (Key.maxLength + 64) * 4 / 3 + 3
@@ -23,8 +22,7 @@ package struct GrepCursor: Equatable {
         body.write(UInt64(position.matchingLines))
         body.write(UInt64(notBefore?.milliseconds ?? 0))
         body.write(uint16Prefixed: position.key.bytes)
-        body.write(raw: Self.tag(body.bytes, cluster))
-        return Base64URL.encoded(body.bytes)
+        return Self.seal(of: cluster).text(of: body.bytes)
     }
 
     /// Returns the cursor that resumes a query after `position`. The query must have no relative
@@ -38,12 +36,9 @@ package struct GrepCursor: Equatable {
 
     /// Decodes a client's cursor. Throws unless this cluster issued it for the same query.
     init(_ text: String, for query: GrepQuery, cluster: NodeID) throws(Failure) {
-        guard text.utf8.count <= Self.maxLength, let bytes = Base64URL.decoded(text),
-            bytes.count > Self.tagSize,
-            Self.tag(Array(bytes.dropLast(Self.tagSize)), cluster)
-                == Array(bytes.suffix(Self.tagSize))
+        guard text.utf8.count <= Self.maxLength, let body = Self.seal(of: cluster).body(of: text)
         else { throw Self.invalid }
-        var reader = ByteReader(bytes.dropLast(Self.tagSize))
+        var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),
             let line = reader.readUInt64().flatMap(Int.init(exactly:)),
             let matchingLines = reader.readUInt64().flatMap(Int.init(exactly:)),
@@ -71,22 +66,11 @@ package struct GrepCursor: Equatable {
         if query.filter.notBefore != nil || query.filter.newerThan != nil {
             (query.filter.notBefore, query.filter.newerThan) = (WallTime(milliseconds: 1), nil)
         }
-        return SipHash.hash(Request.grep(query).encoded(), key(of: cluster)).low
+        return SipHash.hash(Request.grep(query).encoded(), seal(of: cluster).key).low
     }
 
-    private static func tag(_ body: [UInt8], _ cluster: NodeID) -> [UInt8] {
-        let hash = SipHash.hash(body, key(of: cluster))
-        var tag = ByteWriter(capacity: tagSize)
-        tag.write(hash.low)
-        tag.write(hash.high)
-        return tag.bytes
-    }
-
-    private static func key(of cluster: NodeID) -> SipHash.Key {
-        let hash = SipHash.hash(
-            Array("grepvine grep cursor".utf8),
-            SipHash.Key(low: cluster.low, high: cluster.high))
-        return SipHash.Key(low: hash.low, high: hash.high)
+    private static func seal(of cluster: NodeID) -> CursorSeal {
+        CursorSeal("grepvine grep cursor", cluster: cluster)
     }
 
     static let invalid = Failure(

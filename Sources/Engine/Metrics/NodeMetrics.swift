@@ -99,6 +99,7 @@ package struct NodeMetrics: Sendable {
     package var access = AccessMetrics()
     package var tracking = TrackingMetrics()
     package var journal = JournalMetrics()
+    package var feed = FeedMetrics()
     package var ingest = IngestMetrics()
     package var http = HTTPMetrics()
     package var httpKeys = HTTPKeyMetrics()

@@ -23,6 +23,8 @@ package struct PendingWorkCounts: Hashable, Sendable {
     package var tombstoneGCRounds = 0
     /// Greps that this node is coordinating.
     package var grepStreams = 0
+    /// Change feeds and followed greps that this node is coordinating.
+    package var changeStreams = 0
     /// Searches of this node's own data.
     package var searches = 0
     package var keyspaceQueries = 0
@@ -44,6 +46,7 @@ extension Node {
         work.dirtyPartitions = antiEntropy.dirtyCount
         work.tombstoneGCRounds = tombstoneGC.inProgressCount
         work.grepStreams = greps.streams.count
+        work.changeStreams = feeds.count
         work.searches = greps.localSearches.count
         work.keyspaceQueries = keyspaceQueries.pending.count
         return work

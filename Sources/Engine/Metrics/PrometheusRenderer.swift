@@ -15,6 +15,7 @@ package enum PrometheusRenderer {
         replyBudget(node, &report)
         tracking(node, &report)
         journal(node, &report)
+        feed(node, &report)
         cluster(node, &report)
         health(node, &report)
         replicas(node, &report)

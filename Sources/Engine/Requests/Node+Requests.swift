@@ -176,8 +176,9 @@ extension Node {
         case .ingest(let batch): begin(batch, id, deadline: deadline)
         case .grepNext(let stream): greps.next(stream, id, &context, replica)
         case .grepCancel(let stream): greps.cancel(stream, id, &context)
-        case .changes, .changesNext, .changesCancel:
-            context.reply(.failure(Failure(.badRequest, "this node has no change feed")), to: id)
+        case .changes(let query): openStream(query, id)
+        case .changesNext(let stream): feeds.next(stream, id, &context)
+        case .changesCancel(let stream): feeds.cancel(stream, id, &context)
         case .topology:
             context.reply(
                 context.topology.map(Response.topology) ?? .failure(notReadyFailure), to: id)

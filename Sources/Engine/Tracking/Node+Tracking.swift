@@ -4,10 +4,17 @@ import GrepvineStorage
 
 /// Distribution of the store's changes to their consumers.
 extension Node {
-    /// Sends the invalidations that the latest changes cause. `handle` and `endBatch` do so; a
-    /// front end that changes the store in another way must call this afterwards.
+    /// Sends the invalidations that the latest changes cause, and runs the streams of changes.
+    /// `handle` and `endBatch` do so; a front end that changes the store in another way must call
+    /// this afterwards.
     @inline(__always)
     package mutating func publishChanges() {
+        publishStoreChanges()
+        if hasFeedWork { stepFeeds() }
+    }
+
+    @inline(__always)
+    mutating func publishStoreChanges() {
         if hasUnpublishedChanges { publishPendingChanges() }
     }
 

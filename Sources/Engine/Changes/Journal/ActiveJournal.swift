@@ -8,6 +8,8 @@ struct ActiveJournal {
     /// The coverage at the last `updateCoverage`, and the number of times that it has changed.
     private(set) var coverage = JournalCoverage()
     private(set) var coverageVersion: UInt64 = 0
+    /// Whether no partition was recovering or catching up at the last `updateCoverage`.
+    private(set) var isInSync = false
     /// The interval of each partition, whatever the partition's state.
     private var intervals: [JournalCoverage.Interval]
 
@@ -60,6 +62,7 @@ struct ActiveJournal {
     mutating func updateCoverage(
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
+        isInSync = replica.partitions.behindCount == 0 && replica.recoveringCount == 0
         var current = JournalCoverage()
         for partition in Partition.all {
             current[partition] = interval(of: partition, context, replica)

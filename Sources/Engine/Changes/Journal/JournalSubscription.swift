@@ -61,7 +61,7 @@ final class JournalSubscription {
         var batch = batch
         let now = context.now.instant
         (batch.number, batch.followsHole) = (nextBatch, followsHole)
-        batch.reached.journal = source.id
+        (batch.reached.journal, batch.isInSync) = (source.id, source.isInSync)
         (batch.oldest, batch.oldestTime) = (source.entries.oldest, source.entries.oldestTime)
         let isCoverageDue = sentCoverage.map {
             $0.version != source.coverageVersion && now >= $0.at + Self.progressDelay

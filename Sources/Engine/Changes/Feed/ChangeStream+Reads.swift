@@ -1,0 +1,88 @@
+import GrepvineDistCore
+
+/// The reads of values that a stream has in flight.
+struct FeedReads {
+    static let maxConcurrent = 16
+    /// The number of failures after which the read of a candidate is given up.
+    static let maxAttempts = 3
+    static let retryDelay = Duration.milliseconds(100)
+
+    var pending: [UInt64: FeedCandidate] = [:]
+    /// The size of the values that have been read and are not in the output yet.
+    var heldBytes = 0
+    /// A maximum of the recent sizes of values that halves with each smaller value.
+    var sizeEstimate = 256 << 10
+    var retryAt = Instant.start
+    /// Whether the current step has requested a read.
+    var hasNewRequests = false
+}
+
+/// The values of changes, which are read at ONE with the change's version as the minimum.
+extension ChangeStream {
+    /// Requests the reads for which the next batch has room.
+    func requestReads(_ context: inout NodeContext) {
+        guard query.grep == nil, !isOutputFull, reads.retryAt <= context.now.instant else { return }
+        let bytes = query.maxBatchBytes - outputBytes - reads.heldBytes
+        let limit = min(bytes / reads.sizeEstimate, FeedReads.maxConcurrent)
+        var room = query.maxBatchEvents - output.count
+        for candidate in window where candidate.stage != .dropped {
+            // The first candidate is always read, because all others wait for it.
+            let isFirst = candidate === window.first
+            guard room > 0, isFirst || reads.pending.count < limit else { return }
+            room -= 1
+            guard candidate.stage == .needsRead else { continue }
+            let id = slot.nextID(&context)
+            (candidate.stage, reads.pending[id], reads.hasNewRequests) = (.reading, candidate, true)
+            actions.append(.read(candidate.key, atLeast: candidate.state.version, id: id))
+        }
+    }
+
+    func finishRead(_ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext)
+    {
+        guard let candidate = reads.pending.removeValue(forKey: id) else { return }
+        candidate.stage = .ready
+        switch outcome {
+        case .value(let record):
+            candidate.state = ChangedState(
+                version: record.version, kind: .set, contentType: record.contentType.unchunked,
+                expiry: record.expiry)
+            reads.sizeEstimate = max(record.value.count, reads.sizeEstimate / 2, 1)
+            guard query.includesValues, !record.contentType.isCollection else { return }
+            candidate.value = record.value
+            reads.heldBytes += record.value.count
+            return
+        case .tombstone(let version):
+            candidate.state = ChangedState(version: version, kind: .delete)
+        case .expired(let version): candidate.state = ChangedState(version: version, kind: .expire)
+        case .evicted: break
+        // The flush or the purged delete that removed the value is in the journals.
+        case .absent: candidate.stage = .dropped
+        case .failed(let failure): return handle(failure, of: candidate, &context)
+        }
+        // The key no longer belongs among the existing ones.
+        if candidate.source == nil { candidate.stage = .dropped }
+    }
+
+    private func handle(
+        _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: inout NodeContext
+    ) {
+        candidate.failedReads += 1
+        guard candidate.failedReads >= FeedReads.maxAttempts else {
+            candidate.stage = .needsRead
+            reads.retryAt = context.now.instant + FeedReads.retryDelay
+            return
+        }
+        guard let source = candidate.source else {
+            candidate.stage = .dropped
+            return reportUnsearched(1, &context)
+        }
+        let owners = context.topology?.owners(of: Partition(of: candidate.key)) ?? []
+        if failure.code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
+            // No owner has the version any more, so none can vouch for it if it reappears.
+            candidate.stage = .dropped
+        } else {
+            // The cursor must not pass the entry, and the other sources must not wait for it.
+            rewind(source, &context)
+        }
+    }
+}

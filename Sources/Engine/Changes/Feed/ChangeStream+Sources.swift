@@ -1,0 +1,186 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// The result of a stream's last review of its frontier, and the conditions under which it was
+/// made.
+struct FrontierReview {
+    /// The epoch of the last topology whose members were made sources.
+    var epoch: UInt64 = 0
+    var availability: [FeedSource.Availability] = []
+    /// When the next review is due if nothing else changes.
+    var due = Instant.start
+    var earliest = WallTime(milliseconds: 0)
+    var missingPartitions = 0
+}
+
+/// The journals that a stream reads, and the holes in them.
+extension ChangeStream {
+    /// The time for which a gap is withheld because a silent owner may return as a witness.
+    static let witnessPatience = Duration.seconds(30)
+    private static let reviewInterval = Duration.seconds(1)
+
+    func index(of node: NodeID) -> Int? { sources.firstIndex { $0.node == node } }
+
+    /// Whether the node's journal is of use. A member that has left answers for a short while.
+    func isRelevant(_ node: NodeID, _ context: borrowing NodeContext) -> Bool {
+        context.topology?.position(of: node) != nil || context.isReachable(node)
+    }
+
+    func addMembers(of topology: Topology) {
+        guard review.epoch != topology.epoch else { return }
+        (review.epoch, review.due) = (topology.epoch, .start)
+        let added = topology.members.filter { index(of: $0.id) == nil }
+        sources += added.map { FeedSource($0.id) }
+        sources.sort { $0.node < $1.node }
+    }
+
+    /// Forgets the nodes that have left. The review that found them unavailable has already
+    /// advanced the frontier by their journals.
+    func removeDepartedSources(in topology: Topology, _ context: borrowing NodeContext) {
+        guard sources.count > topology.members.count else { return }
+        sources.removeAll { !isRelevant($0.node, context) }
+    }
+
+    func requestBatches(_ context: inout NodeContext) {
+        for index in sources.indices where !isStarting || sources[index].progress == nil {
+            sources[index].requestBatch(
+                JournalSubscribeMessage(
+                    filter: ChangeFilter(query), start: isStarting ? .head : .oldest),
+                slot: slot, &context)
+        }
+    }
+
+    func receive(
+        _ batch: JournalBatchMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext
+    ) {
+        guard let index = index(of: envelope.sender),
+            sources[index].subscription == envelope.request
+        else { return }
+        switch batch.status {
+        case .open:
+            guard sources[index].accept(batch) else { return }
+            let clock = HybridTimestamp(rawValue: envelope.header.clock)
+            queue.append(batch, from: envelope.sender, clock: clock)
+        case .closed: sources[index].unsubscribe(&context)
+        case .overloaded:
+            context.metrics.feed.failedSubscriptions += 1
+            sources[index].fail(retryingAfter: context.timeouts.retry, &context)
+            // A new stream is refused, so that its reader backs off. An older one tries again.
+            guard sources[index].journal == nil else { return }
+            let name = context.name(of: envelope.sender)
+            failure = Failure(.overloaded, "node \(name) has too many readers of its changes")
+        case .invalid:
+            let name = context.name(of: envelope.sender)
+            failure = Failure(.badPattern, "node \(name) cannot compile the query")
+        }
+    }
+
+    func handleDisconnect(from peer: NodeID) {
+        if let index = index(of: peer) { sources[index].handleDisconnect() }
+        inspection?.stopWaiting(for: peer)
+    }
+
+    /// Fixes the start once the members have reported the ends of their journals. A slow member is
+    /// waited for longer if a partition would have no witness without it.
+    func fixStart(_ context: inout NodeContext) -> Bool {
+        guard case .starting(let since) = phase else { return true }
+        let waited = context.now.instant - since
+        if sources.contains(where: { $0.progress == nil && context.isReachable($0.node) }) {
+            guard waited >= context.timeouts.retry else { return false }
+            let isCovered = Partition.all.allSatisfy { partition in
+                sources.contains { $0.journal?.coverage[partition] != nil }
+            }
+            guard isCovered || waited >= context.timeouts.operation else { return false }
+        }
+        start = sources.compactMap(\.progress?.since).reduce(start, max)
+        frontier = FeedFrontier(at: start)
+        // The end of a journal that is reported later would skip the changes made until then.
+        for index in sources.indices where sources[index].progress == nil {
+            sources[index].unsubscribe(&context)
+        }
+        phase = query.start == .existing ? .existing : .following
+        return true
+    }
+
+    /// Applies the start of a batch, which may replace what is known about its journal.
+    func begin(
+        _ batch: JournalBatchMessage, clock: HybridTimestamp, at index: Int, in topology: Topology,
+        _ context: borrowing NodeContext
+    ) {
+        if sources[index].journal != nil { _ = advanceFrontier(in: topology, context) }
+        let isOverdue = context.now.wall - review.earliest >= context.timeouts.journalRetention
+        sources[index].begin(
+            batch, clock: clock, frontier: isStarting ? nil : review.earliest, hasLapsed: isOverdue)
+        review.due = .start
+    }
+
+    /// Advances the frontier, and reports a gap for the partitions that have lost their last
+    /// witness (rule F4).
+    func reviewFrontier(in topology: Topology, _ context: inout NodeContext) {
+        let availability = sources.map { $0.availability(context) }
+        guard availability != review.availability || review.due <= context.now.instant else {
+            return
+        }
+        (review.availability, review.due) = (
+            availability, context.now.instant + Self.reviewInterval
+        )
+        var missing = partitionsWithoutQuorum(in: topology, context)
+        let unwitnessed = advanceFrontier(in: topology, context)
+        let wasTrimmed = sources.compactMap(\.progress).contains {
+            $0.wasTrimmed && $0.since > review.earliest
+        }
+        // A source that is about to answer may be the witness.
+        let isUndecided = availability.contains(.pending)
+        var skipped = 0
+        for (partition, restart) in isUndecided ? [] : unwitnessed {
+            if let restart, wasTrimmed || !awaitsWitness(of: partition, in: topology, context) {
+                frontier.skip(partition, to: restart)
+                skipped += 1
+            } else {
+                missing.insert(partition)
+            }
+        }
+        review.missingPartitions = missing.count
+        guard skipped > 0 else { return }
+        review.earliest = frontier.earliest
+        emit(
+            .gap(GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: skipped)), &context)
+    }
+
+    private func advanceFrontier(in topology: Topology, _ context: borrowing NodeContext)
+        -> [(partition: Partition, restart: WallTime?)]
+    {
+        let journals = sources.compactMap { source in
+            var journal = source.journal
+            journal?.isReadable = source.availability(context) == .readable
+            return journal
+        }
+        defer { review.earliest = frontier.earliest }
+        return frontier.advance(by: journals, intersection: topology.quorumIntersection(of:))
+    }
+
+    /// Whether an owner of the partition has been silent for only a short time.
+    private func awaitsWitness(
+        of partition: Partition, in topology: Topology, _ context: borrowing NodeContext
+    ) -> Bool {
+        sources.contains { source in
+            source.availability(context) == .unavailable
+                && topology.isOwner(source.node, of: partition)
+                && context.timeSinceLastFrame(from: source.node) < Self.witnessPatience
+        }
+    }
+
+    private func partitionsWithoutQuorum(in topology: Topology, _ context: borrowing NodeContext)
+        -> PartitionSet
+    {
+        let isAvailable = topology.members.map { member in
+            index(of: member.id).map { sources[$0].availability(context) != .unavailable } ?? false
+        }
+        guard isAvailable.contains(false) else { return PartitionSet() }
+        return PartitionSet(
+            Partition.all.filter { partition in
+                topology.ownerIndexes(of: partition).count { isAvailable[Int($0)] }
+                    < topology.repliesNeeded(at: .quorum, for: partition)
+            })
+    }
+}

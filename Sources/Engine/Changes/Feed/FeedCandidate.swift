@@ -1,0 +1,60 @@
+import GrepvineDistCore
+
+/// A state of a key that a stream delivers unless the reader already has it.
+final class FeedCandidate {
+    enum Stage {
+        case new
+        /// The key's other owners are being asked whether the reader has the state.
+        case inspecting
+        /// The record must be read, for its value or, of an existing key, for its metadata.
+        case needsRead
+        case reading
+        case needsSearch
+        case ready
+        case dropped
+    }
+
+    let key: Key
+    let fingerprint: DeliveredStates.Fingerprint
+    /// The node whose journal has the state; nil for an existing key.
+    let source: NodeID?
+    /// Whether the source could not match the state against the followed grep.
+    let isUnsearched: Bool
+    var state: ChangedState
+    var hit: GrepHit?
+    var value: [UInt8]?
+    var stage = Stage.new
+    var failedReads = 0
+
+    init(_ key: Key, _ state: ChangedState, from source: NodeID?, isUnsearched: Bool = false) {
+        (self.key, self.state, self.source, self.isUnsearched) = (key, state, source, isUnsearched)
+        fingerprint = DeliveredStates.Fingerprint(key)
+    }
+
+    convenience init(_ hit: GrepHit, from source: NodeID?) {
+        self.init(hit.key, ChangedState(version: hit.version, kind: .set), from: source)
+        self.hit = hit
+    }
+
+    /// The approximate size of the event in a reply, in bytes.
+    var size: Int {
+        let lines = hit?.lines.reduce(0) { $0 + 32 + $1.bytes.count + 16 * $1.matches.count }
+        return key.bytes.count + 64 + (lines ?? value?.count ?? 0)
+    }
+
+    /// Turns a value whose expiry time has passed into its removal.
+    func expireIfDue(at now: WallTime) {
+        guard state.kind == .set, let expiry = state.expiry, expiry <= now else { return }
+        (state.kind, value) = (.expire, nil)
+    }
+
+    func change(includesExpiries: Bool) -> GrepvineChange {
+        guard state.kind == .set else {
+            let kind = includesExpiries ? state.kind : .delete
+            return GrepvineChange(key: key, version: state.version, kind: kind)
+        }
+        return GrepvineChange(
+            key: key, version: state.version, kind: .set, contentType: state.contentType,
+            expiry: state.expiry, value: value)
+    }
+}

@@ -1,0 +1,116 @@
+import GrepvineDistCore
+
+/// For each partition, the time before which a reader has received every change (rule F4).
+///
+/// A *witness* of a partition is a journal that has recorded the partition without interruption
+/// since the frontier. A journal that continues another, as after a move, becomes a witness when
+/// the other has been read to its end. A partition that has no witness has a gap.
+struct FeedFrontier {
+    /// The reader's knowledge of one journal.
+    struct Journal {
+        /// The time since which the reader has missed no entry.
+        var since: WallTime
+        var coverage: JournalCoverage
+        /// The time before which the reader has read every entry.
+        var readThrough: WallTime
+        /// The latest such time at which the node lacked no acknowledged write, as far as it knew.
+        var syncedThrough: WallTime?
+        /// Whether the node answers, so that the rest of its journal can be read.
+        var isReadable = true
+    }
+
+    /// The part of a journal that concerns one partition.
+    private struct Span {
+        let start, end, readThrough: WallTime
+        let syncedThrough: WallTime?
+        let isReadable: Bool
+    }
+
+    /// The time that is allowed for an owner to notice or receive a write that it has missed.
+    static let settleTime = Duration.seconds(10)
+    private static let never = WallTime(milliseconds: .max)
+
+    private var times: [WallTime]
+
+    init(at time: WallTime) { times = Array(repeating: time, count: Partition.count) }
+
+    var earliest: WallTime { times.reduce(Self.never, min) }
+
+    /// Advances the frontiers by what has been read.
+    ///
+    /// An acknowledged write may be missing on a single witness, which could lose its journal
+    /// before it is repaired. A frontier therefore passes a time only when enough witnesses have
+    /// been read to include a member of every quorum, or one that was in sync `settleTime` later.
+    ///
+    /// - Parameter intersection: The number of owners that include a member of every quorum.
+    /// - Returns: The partitions that have no readable witness, each with the earliest time from
+    ///   which it would have one; nil if no readable journal records it now.
+    mutating func advance(by journals: [Journal], intersection: (Partition) -> Int)
+        -> [(partition: Partition, restart: WallTime?)]
+    {
+        var (spans, unwitnessed): ([Span], [(partition: Partition, restart: WallTime?)]) = ([], [])
+        for partition in Partition.all {
+            spans.removeAll(keepingCapacity: true)
+            for index in journals.indices {
+                if let span = Self.span(of: partition, in: journals[index]) { spans.append(span) }
+            }
+            let index = Int(partition.number)
+            times[index] = Self.advanced(times[index], by: spans, intersection(partition))
+            guard Self.reach(from: times[index], over: spans) < Self.never else { continue }
+            let current = spans.filter { $0.isReadable && $0.end == Self.never }
+            unwitnessed.append((partition, current.map(\.start).min()))
+        }
+        return unwitnessed
+    }
+
+    /// Moves a frontier over a gap that the reader is notified of.
+    mutating func skip(_ partition: Partition, to time: WallTime) {
+        times[Int(partition.number)] = time
+    }
+
+    private static func span(of partition: Partition, in journal: borrowing Journal) -> Span? {
+        guard let interval = journal.coverage[partition] else { return nil }
+        // The floor includes the clock tolerance. It is subtracted a second time because the end of
+        // a move is measured by the clocks of two nodes, which must not open a hole between them.
+        let start = max(journal.since, interval.floor + floorCorrection)
+        let end = interval.end ?? never
+        return Span(
+            start: start, end: end, readThrough: min(journal.readThrough, end),
+            syncedThrough: journal.syncedThrough, isReadable: journal.isReadable)
+    }
+
+    private static let floorCorrection = Duration.zero - VersionClock.tolerance * 2
+
+    private static func advanced(_ frontier: WallTime, by spans: [Span], _ needed: Int) -> WallTime
+    {
+        var frontier = frontier
+        while true {
+            var next = frontier
+            for span in spans where span.start <= frontier && span.readThrough > next {
+                let count = spans.count {
+                    $0.start <= frontier && $0.readThrough >= span.readThrough
+                }
+                if count >= needed {
+                    next = span.readThrough
+                } else if let synced = span.syncedThrough {
+                    next = max(next, min(span.readThrough, synced + (.zero - settleTime)))
+                }
+            }
+            guard next > frontier else { return frontier }
+            frontier = next
+        }
+    }
+
+    /// Returns the time up to which a chain of journals has been read or can still be read.
+    private static func reach(from frontier: WallTime, over spans: [Span]) -> WallTime {
+        var reach = frontier
+        while true {
+            let next = spans.reduce(reach) { next, span in
+                span.start <= reach
+                    ? max(next, span.isReadable ? span.end : span.readThrough) : next
+            }
+            guard next > reach, next < never else { return next }
+            reach = next
+        }
+    }
+}

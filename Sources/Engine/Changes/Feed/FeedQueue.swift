@@ -1,0 +1,81 @@
+import GrepvineDistCore
+
+/// The items that a stream has received from all of its sources, in the order of their arrival. The
+/// cursor advances only as items leave at the front, so it never passes an undecided one (rule F1).
+///
+/// The queue holds at most one batch of each source, because credit is sent only while it is empty.
+struct FeedQueue {
+    struct Item {
+        enum Content {
+            /// The start of a batch that has a hole or a coverage, with its sender's clock.
+            indirect case batchStart(JournalBatchMessage, HybridTimestamp)
+            indirect case batchEnd(JournalBatchMessage)
+            case candidate(FeedCandidate)
+            indirect case event(ChangeEvent)
+        }
+
+        var content: Content
+        /// The node whose journal has the item; nil for the results of a search.
+        var source: NodeID?
+        /// The place in that journal after an entry.
+        var place: (offset: UInt64, time: WallTime)?
+    }
+
+    private var items: [Item] = []
+    private var head = 0
+
+    var isEmpty: Bool { head == items.count }
+    var first: Item? { isEmpty ? nil : items[head] }
+
+    mutating func append(_ content: Item.Content) { items.append(Item(content: content)) }
+
+    mutating func append(_ batch: JournalBatchMessage, from node: NodeID, clock: HybridTimestamp) {
+        var header = batch
+        header.entries = []
+        if batch.number == 0 || batch.followsHole || batch.coverage != nil {
+            items.append(Item(content: .batchStart(header, clock), source: node))
+        }
+        for entry in batch.entries {
+            let content = Item.Content(entry.content, from: node)
+            items.append(Item(content: content, source: node, place: (entry.next, entry.time)))
+        }
+        items.append(Item(content: .batchEnd(header), source: node))
+    }
+
+    mutating func removeFirst() {
+        items[head].content = .event(.endOfExisting)
+        head += 1
+        if isEmpty { (items, head) = ([], 0) }
+    }
+
+    mutating func removeAll(from node: NodeID) {
+        (items, head) = (items[head...].filter { $0.source != node }, 0)
+    }
+
+    /// Returns the first candidates, up to a hole. The position after the hole must be in the
+    /// cursor before its node can vouch for any later candidate.
+    func window(maxCount: Int, maxUnsearched: Int) -> [FeedCandidate] {
+        var (window, unsearched): ([FeedCandidate], Int) = ([], 0)
+        for item in items[head...] {
+            if case .batchStart(let batch, _) = item.content, batch.followsHole { break }
+            guard case .candidate(let candidate) = item.content else { continue }
+            window.append(candidate)
+            if candidate.isUnsearched { unsearched += 1 }
+            if window.count >= maxCount || unsearched >= maxUnsearched { break }
+        }
+        return window
+    }
+}
+
+extension FeedQueue.Item.Content {
+    fileprivate init(_ content: JournalBatchMessage.Entry.Content, from node: NodeID) {
+        switch content {
+        case .change(let key, let state): self = .candidate(FeedCandidate(key, state, from: node))
+        case .hit(let hit): self = .candidate(FeedCandidate(hit, from: node))
+        case .flush(let version): self = .event(.flush(version))
+        case .unsearched(let key, let version):
+            let state = ChangedState(version: version, kind: .set)
+            self = .candidate(FeedCandidate(key, state, from: node, isUnsearched: true))
+        }
+    }
+}

@@ -1,0 +1,151 @@
+import GrepvineDistCore
+
+/// One stream's subscription to the journal of one node, and the reader's progress in it.
+struct FeedSource {
+    enum Availability: Equatable {
+        /// The node is reachable, and its first batch is expected.
+        case pending
+        case readable
+        /// The node is unreachable, is late or has refused the subscription.
+        case unavailable
+    }
+
+    /// The time without a batch after which a source is late, and the subscription is replaced.
+    static let patience = JournalBatchMessage.progressInterval * 4
+
+    let node: NodeID
+
+    // The reader's progress, which changes only as items leave the stream's queue.
+    /// The node's part of the cursor; nil until it is enrolled.
+    private(set) var progress: FeedCursor.Source?
+    /// The state of the journal; nil until the node has answered this stream.
+    private(set) var journal: FeedFrontier.Journal?
+    private var hasAnswered = false
+    private(set) var hasReachedHead = false
+
+    // The subscription.
+    private(set) var subscription: UInt64?
+    private var nextBatch: UInt64 = 0
+    /// When the outstanding credit was sent; nil if there is none.
+    private var awaitedSince: Instant?
+    private var retryAt = Instant.start
+    /// Whether a subscription has timed out or was refused since the last batch.
+    private var hasFailed = false
+    /// Whether an inspection has timed out since the last batch.
+    var hasMissedInspection = false
+
+    init(_ node: NodeID, progress: FeedCursor.Source? = nil) {
+        (self.node, self.progress) = (node, progress)
+    }
+
+    func availability(_ context: borrowing NodeContext) -> Availability {
+        guard !hasFailed, context.isReachable(node) else { return .unavailable }
+        return subscription != nil && hasAnswered ? .readable : .pending
+    }
+
+    /// Subscribes or sends credit, unless a batch is outstanding. The stream's queue must be empty.
+    ///
+    /// - Parameter message: The subscription for a source that is not enrolled.
+    mutating func requestBatch(
+        _ message: @autoclosure () -> JournalSubscribeMessage, slot: FeedSlot,
+        _ context: inout NodeContext
+    ) {
+        guard awaitedSince == nil, retryAt <= context.now.instant, context.isReachable(node) else {
+            return
+        }
+        awaitedSince = context.now.instant
+        if let subscription {
+            _ = context.send(JournalCreditMessage(batch: nextBatch), subscription, to: node)
+            return
+        }
+        var message = message()
+        if let progress { message.start = .position(progress.position) }
+        let id = slot.nextID(&context)
+        (subscription, nextBatch, hasAnswered, hasReachedHead) = (id, 0, false, false)
+        _ = context.send(message, id, to: node)
+    }
+
+    /// Returns true if the batch is the one that was awaited.
+    mutating func accept(_ batch: JournalBatchMessage) -> Bool {
+        guard awaitedSince != nil, batch.number == nextBatch else { return false }
+        (awaitedSince, hasFailed, hasMissedInspection) = (nil, false, false)
+        nextBatch += 1
+        return true
+    }
+
+    /// Replaces a subscription whose request or batch seems to be lost.
+    mutating func checkTimeout(_ context: inout NodeContext) {
+        guard let awaitedSince,
+            context.now.instant - awaitedSince >= Self.patience
+        else { return }
+        context.metrics.feed.failedSubscriptions += 1
+        fail(retryingAfter: .zero, &context)
+    }
+
+    /// Ends the subscription, and makes the source unavailable until its next batch.
+    mutating func fail(retryingAfter delay: Duration, _ context: inout NodeContext) {
+        hasFailed = true
+        unsubscribe(retryingAfter: delay, &context)
+    }
+
+    /// Ends the subscription. The next one begins after the items that the reader has passed.
+    mutating func unsubscribe(retryingAfter delay: Duration = .zero, _ context: inout NodeContext) {
+        if let subscription { _ = context.send(JournalCancelMessage(), subscription, to: node) }
+        (subscription, awaitedSince, retryAt) = (nil, nil, context.now.instant + delay)
+    }
+
+    /// Forgets the subscription, which the node closes when the link breaks.
+    mutating func handleDisconnect() { (subscription, awaitedSince, hasFailed) = (nil, nil, false) }
+}
+
+/// The reader's progress.
+extension FeedSource {
+    /// Applies the start of a batch. A source without a position, or with a hole before the batch,
+    /// is enrolled at the batch's first entry.
+    ///
+    /// - Parameters:
+    ///   - clock: The node's hybrid clock when it sent the batch.
+    ///   - frontier: The reader's earliest frontier; nil while the stream's start is not fixed.
+    ///   - hasLapsed: Whether the reader was away for longer than an unread journal is kept.
+    mutating func begin(
+        _ batch: JournalBatchMessage, clock: HybridTimestamp, frontier: WallTime?, hasLapsed: Bool
+    ) {
+        var coverage = batch.coverage ?? journal?.coverage
+        if frontier == nil {
+            progress = FeedCursor.Source(
+                node: node, position: batch.reached, since: batch.reachedTime, priorClock: clock)
+            journal = nil
+        } else if progress == nil || batch.followsHole {
+            let isSameJournal = progress?.position.journal == batch.reached.journal
+            // A hole must not appear empty, whatever the node's clock has done.
+            let lostAfter = progress == nil ? [] : [frontier, journal?.readThrough]
+            let since = lostAfter.compactMap(\.self).reduce(batch.oldestTime, max)
+            let bound = HybridTimestamp(since + VersionClock.tolerance + .milliseconds(1))
+            progress = FeedCursor.Source(
+                node: node,
+                position: JournalPosition(journal: batch.reached.journal, offset: batch.oldest),
+                since: since + .milliseconds(1), priorClock: min(clock, bound),
+                wasTrimmed: isSameJournal || progress != nil && hasLapsed)
+            if !isSameJournal { coverage = batch.coverage }
+            journal = nil
+        }
+        guard let since = progress?.since else { return }
+        hasAnswered = true
+        journal = FeedFrontier.Journal(
+            since: since, coverage: coverage ?? JournalCoverage(),
+            readThrough: journal?.readThrough ?? since, syncedThrough: journal?.syncedThrough)
+    }
+
+    /// Moves the position past an entry, or to the end of a batch.
+    mutating func pass(to offset: UInt64, at time: WallTime) {
+        progress?.position.offset = offset
+        if let known = journal?.readThrough, known < time { journal?.readThrough = time }
+    }
+
+    /// Applies the end of a batch.
+    mutating func end(_ batch: JournalBatchMessage) {
+        pass(to: batch.reached.offset, at: batch.reachedTime)
+        hasReachedHead = batch.isAtHead
+        if batch.isAtHead, batch.isInSync { journal?.syncedThrough = batch.reachedTime }
+    }
+}

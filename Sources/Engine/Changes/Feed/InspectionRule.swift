@@ -1,0 +1,92 @@
+import GrepvineDistCore
+
+/// Decides from the replies of a key's other owners whether a reader still needs a state that one
+/// journal has reported (rule F3).
+struct InspectionRule {
+    /// One owner's reply about the key.
+    struct Reply {
+        var item: JournalInspectReply.Item
+        /// The reader's progress at that owner when it was asked; nil if it had none.
+        var source: FeedCursor.Source?
+    }
+
+    enum Verdict: Equatable {
+        case deliver
+        /// The reader has this state or a later one, or the key has been removed since.
+        case drop
+        /// An owner has this later state, and the reader may or may not have it.
+        case superseded(by: ChangedState)
+    }
+
+    /// The start time of the reader's first stream.
+    let start: WallTime
+    let countsExpiry: Bool
+    let now: WallTime
+
+    /// - Parameter intersection: The number of owners that include a member of every quorum.
+    func verdict(on state: ChangedState, _ replies: [Reply], intersection: Int) -> Verdict {
+        let passed = replies.filter { hasPassed(state, at: $0) }
+        // The last condition means that the state was either journaled, or on a member of every
+        // quorum when the existing keys were read.
+        if passed.contains(where: wasJournaled)
+            || passed.count(where: isCompleteSinceStart) >= intersection
+        {
+            return .drop
+        }
+        let latest = replies.compactMap(\.item.state).max { rank($0) < rank($1) }
+        if let latest, rank(latest) >= rank(state) {
+            return rank(latest) > rank(state) ? .superseded(by: latest) : .deliver
+        }
+        // The delete or flush that removed the value is in a journal too, and may have been read.
+        let isLive = state.kind == .set && state.expiry.map { $0 > now } ?? true
+        let isPurged = replies.contains { state.version.clock <= $0.item.stablePoint }
+        return isLive && isPurged ? .drop : .deliver
+    }
+
+    private func rank(_ state: ChangedState) -> StateRank {
+        StateRank(state, countsExpiry: countsExpiry)
+    }
+
+    /// Whether the owner has the state or a later one, and no entry for it that the reader has yet
+    /// to read.
+    private func hasPassed(_ state: ChangedState, at reply: Reply) -> Bool {
+        guard let stored = reply.item.state, rank(stored) >= rank(state), !reply.item.isUnread
+        else { return false }
+        let isExpiry = countsExpiry && state.kind != .set && stored.version == state.version
+        return !(isExpiry && reply.item.isExpiryUnread)
+    }
+
+    /// Whether the owner's state must have entered its journal in the part that the reader has
+    /// read.
+    private func wasJournaled(_ reply: Reply) -> Bool {
+        guard let source = reply.source, let floor = reply.item.floor, let stored = reply.item.state
+        else { return false }
+        if countsExpiry, stored.kind == .expire, !reply.item.isExpiryUnread,
+            let expiry = stored.expiry, expiry > max(source.since, Self.time(ofFloor: floor))
+        {
+            return true
+        }
+        let mayBeBulkCopy =
+            Self.time(ofFloor: floor) > source.since && stored.version.clock.wall <= floor
+        return stored.version.clock > source.priorClock && !mayBeBulkCopy
+    }
+
+    /// Whether the reader has missed none of the owner's changes of the partition since its start.
+    private func isCompleteSinceStart(_ reply: Reply) -> Bool {
+        guard let source = reply.source, let floor = reply.item.floor else { return false }
+        return max(source.since, Self.time(ofFloor: floor)) <= start
+    }
+
+    /// The time of the activation or bulk copy that has set a partition's floor.
+    private static func time(ofFloor floor: WallTime) -> WallTime {
+        floor + (.zero - VersionClock.tolerance)
+    }
+}
+
+extension Topology {
+    /// The smallest number of a partition's owners that includes a member of every quorum.
+    func quorumIntersection(of partition: Partition) -> Int {
+        let count = owners.range(of: partition).count
+        return count - repliesNeeded(at: .quorum, for: partition) + 1
+    }
+}

@@ -1,0 +1,65 @@
+import GrepvineDistCore
+
+/// Runs the streams of changes, and their reads and greps.
+extension Node {
+    /// The number of steps after which the streams yield to other events.
+    private static let maxFeedSteps = 32
+
+    @inline(__always)
+    var hasFeedWork: Bool { feeds.hasWork || !context.replies.forFeeds.isEmpty }
+
+    mutating func openStream(_ query: ChangeQuery, _ id: RequestID) {
+        guard context.topology != nil else {
+            return context.reply(.failure(notReadyFailure), to: id)
+        }
+        feeds.open(query, id, &context)
+    }
+
+    /// Runs the streams that have work. Any that is left makes the node wake immediately.
+    @inline(never)
+    mutating func stepFeeds() {
+        let outer = context.enter(nil)
+        defer { context.enter(outer) }
+        for _ in 0..<Self.maxFeedSteps {
+            guard hasFeedWork else { return }
+            passHitsToFeeds()
+            for action in feeds.step(&context) { perform(action) }
+            dispatchEvents()
+            publishStoreChanges()
+        }
+    }
+
+    private mutating func passHitsToFeeds() {
+        let responses = context.replies.forFeeds
+        context.replies.forFeeds = []
+        for (id, response) in responses {
+            if let stream = feeds.recipient(of: id), stream.search?.id == id {
+                stream.receiveHits(response, &context)
+            } else if case .hits(let batch) = response {
+                greps.closeStream(batch.stream, &context)
+            }
+        }
+    }
+
+    private mutating func perform(_ action: FeedAction) {
+        switch action {
+        case .read(let key, let version, let id):
+            reads.read(
+                key, level: .one, atLeast: version, purpose: .feed(id),
+                deadline: context.now.instant + context.timeouts.retry * 2, &context, &replica)
+        case .grep(.grepNext(let stream), let id):
+            greps.next(stream, RequestID(feed: id), &context, replica)
+        case .grep(.grep(let query), let id):
+            greps.begin(
+                query, RequestID(feed: id), deadline: FeedSearch.grepDeadline, &context, replica)
+        case .grep(let request, _): preconditionFailure("\(request) is not a grep")
+        case .cancelGrep(let stream, let id):
+            let waiting = greps.streams.first { $0.value.pendingRequest == RequestID(feed: id) }
+            if let stream = stream ?? waiting?.key { greps.closeStream(stream, &context) }
+        }
+    }
+}
+
+extension RequestID {
+    fileprivate init(feed id: UInt64) { self.init(session: Self.feedSession, number: id) }
+}

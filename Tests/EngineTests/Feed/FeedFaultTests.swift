@@ -1,0 +1,155 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+@Suite("Streams of changes under faults (rule F4)")
+struct FeedFaultTests {
+    @Test("restarts of one node after another cause no gap and no repeat")
+    func rollingRestart() {
+        let feed = FeedCluster()
+        var reader = feed.open(at: 1)
+        var lines: [String] = []
+        for node in 0..<3 {
+            feed.set("k\(node)", "v")
+            feed.restart(node)
+            feed.run(for: .milliseconds(1200))
+            lines += reader.lines
+            reader = feed.open(.cursor(feed.close(reader)), at: (node + 2) % 3)
+        }
+        #expect(lines + reader.lines == ["set k0", "set k1", "set k2"])
+    }
+
+    @Test("a reader that was away has a gap only if every owner has restarted", arguments: 1...3)
+    func restartsWhileAway(count: Int) {
+        let feed = FeedCluster()
+        let cursor = feed.close(feed.open())
+        feed.set("a", "v")
+        for node in 0..<count { feed.restart(node) }
+        let reader = feed.open(.cursor(cursor))
+        #expect(reader.lines == [count < 3 ? "set a" : "gap lost"] && reader.isCaughtUp)
+        #expect(feed.open(.cursor(feed.close(reader)), at: 1).lines.isEmpty)
+    }
+
+    @Test("a restart of the only owner is a gap, even if no time has passed")
+    func soleOwner() {
+        let feed = FeedCluster(owners: [1])
+        let reader = feed.open()
+        feed.restart(2, downFor: .zero)
+        feed.run(for: .milliseconds(200))
+        #expect(reader.gaps.isEmpty)
+        feed.restart(1, downFor: .zero)
+        feed.run(for: .milliseconds(200))
+        #expect(reader.gaps == [GrepvineGap(reason: .lost, partitions: Partition.count)])
+    }
+
+    @Test("a member that was down at the start causes no gap, and its repairs are not changes")
+    func startWithoutMember() {
+        let feed = FeedCluster()
+        feed.disconnect(2)
+        feed.set("old", "v")
+        let reader = feed.open()
+        feed.set("new", "v")
+        let cursor = feed.close(feed.open(.cursor(reader.cursor)))
+        feed.reconnect(2)
+        feed.run(for: .seconds(1))
+        #expect(feed.cluster.value(of: "old", at: 2) == "v")
+        #expect(reader.lines == ["set new"] && reader.batches.last?.missingPartitions == 0)
+        #expect(feed.open(.cursor(cursor), at: 2).lines.isEmpty)
+    }
+
+    @Test("a write that one owner had before the start is delivered when it reaches the others")
+    func lateRepair() {
+        let feed = FeedCluster()
+        let version = feed.nextVersion
+        feed.store("a", "v", version, on: [2])
+        let reader = feed.open()
+        feed.store("a", "v", version, on: [0, 1])
+        feed.run()
+        #expect(reader.lines == ["set a"])
+    }
+
+    @Test("a lagging owner does not take a resumed reader back to an older version (rule F3)")
+    func laggingOwner() {
+        let feed = FeedCluster()
+        let first = feed.open()
+        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        feed.store("a", "2", newer, on: [0, 1])
+        feed.run()
+        let cursor = feed.close(first)
+        feed.store("a", "1", older, on: [2])
+        #expect(first.lines == ["set a"] && feed.open(.cursor(cursor), at: 2).lines.isEmpty)
+    }
+
+    @Test("a gap waits while a cut-off owner may be a witness")
+    func cutOffWitness() {
+        let feed = FeedCluster(owners: [1, 2])
+        let cursor = feed.close(feed.open())
+        feed.set("a", "v")
+        feed.disconnect(2)
+        feed.restart(1)
+        let reader = feed.open(.cursor(cursor))
+        #expect(reader.lines.isEmpty && reader.batches.last?.missingPartitions == Partition.count)
+        feed.reconnect(2)
+        feed.run(for: .milliseconds(200))
+        #expect(reader.lines == ["set a"] && reader.batches.last?.missingPartitions == 0)
+    }
+
+    @Test("a subscription whose batch was lost is replaced")
+    func lostBatch() {
+        let feed = FeedCluster(owners: [1])
+        let reader = feed.open()
+        feed.cluster.isolated = [1]
+        feed.store("a", "v", feed.nextVersion, on: [1])
+        feed.run()
+        feed.cluster.isolated = []
+        #expect(reader.lines.isEmpty)
+        feed.run(for: FeedSource.patience + .milliseconds(200))
+        #expect(reader.lines == ["set a"])
+    }
+
+    @Test("the cursor does not pass a change whose value cannot be read (rule F1)")
+    func unreadableValue() {
+        let feed = FeedCluster()
+        let reader = feed.open(isPolling: false) {
+            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+        }
+        feed.set("first", "v")
+        feed.run()
+        // The entry reaches the stream, whose output is full, and then its only owner is cut off.
+        feed.store("a", "v", feed.nextVersion, on: [2])
+        feed.run()
+        feed.disconnect(2)
+        reader.isPolling = true
+        feed.poll(reader)
+        feed.set("b", "v")
+        feed.run(for: .milliseconds(800))
+        #expect(reader.lines == ["set first=v", "set b=v"])
+        feed.reconnect(2)
+        feed.run(for: .milliseconds(800))
+        #expect(reader.lines == ["set first=v", "set b=v", "set a=v"])
+    }
+
+    @Test("a reader that the journals have left behind gets a gap, and continues")
+    func trimmed() {
+        let feed = FeedCluster(owners: [1]) { $0.limits.maxJournalMemory = 1 << 20 }
+        let cursor = feed.close(feed.open())
+        let padding = String(repeating: "k", count: 30_000)
+        for index in 0..<100 { feed.store("\(padding)\(index)", "v", feed.nextVersion, on: [1]) }
+        let reader = feed.open(.cursor(cursor)) { $0.prefix = Array("a".utf8) }
+        feed.set("a", "v")
+        feed.run()
+        #expect(reader.lines == ["gap trimmed", "set a"])
+    }
+
+    @Test("existing keys without a quorum are a gap")
+    func unsearched() {
+        let feed = FeedCluster { $0.timeouts.operation = .milliseconds(500) }
+        feed.disconnect(1)
+        feed.disconnect(2)
+        let reader = feed.open(.existing)
+        feed.run(for: .seconds(1))
+        #expect(reader.lines == ["gap unsearched", "end"])
+    }
+}
