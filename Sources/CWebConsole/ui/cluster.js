@@ -45,7 +45,7 @@ class Source {
 function membersOf(status, topology) {
   const conditions = { alive: "up", suspect: "unreachable", dead: "dead", left: "stopped" };
   return (topology ?? status).members.map((member, index) => {
-    const health = status?.members.find(({ address }) => address === member.address);
+    const health = status?.members.find(({ name }) => name === member.name);
     return {
       ...member, health, index,
       condition: member.condition ?? conditions[member.state],

@@ -31,21 +31,21 @@ function chart(samples, name) {
 export class Rates {
   /** The totals of the cluster, oldest first. */
   samples = [];
-  /** The latest counters of each member, and its rates per second, by address. */
+  /** The latest counters of each member, and its rates per second, by name. */
   previous = new Map();
   current = new Map();
 
   add(members) {
     this.current.clear();
-    for (const { address, activity } of members) {
-      const before = this.previous.get(address);
+    for (const { name: member, activity } of members) {
+      const before = this.previous.get(member);
       // The uptime is the member's own clock for its counters, and falls when it restarts.
       const seconds = (activity?.uptimeMilliseconds - before?.uptimeMilliseconds) / 1000;
       if (!(seconds > 0)) continue;
-      this.current.set(address, Object.fromEntries(Object.keys(counters).map((name) =>
+      this.current.set(member, Object.fromEntries(Object.keys(counters).map((name) =>
         [name, Math.max(0, activity[name] - before[name]) / seconds])));
     }
-    this.previous = new Map(members.map(({ address, activity }) => [address, activity]));
+    this.previous = new Map(members.map(({ name, activity }) => [name, activity]));
     if (this.current.size === 0) return;
     const sample = { time: performance.now(), memory: sum(members.map((m) => m.memory ?? 0)) };
     for (const name of Object.keys(counters)) {

@@ -37,7 +37,7 @@ export function memberTable(members, waiting, rates) {
       figure(partitions, (value) => number(value) + target),
       figure(health?.keys),
       figure(health?.memory, size),
-      figure(rates.current.get(address)?.writes, rate),
+      figure(rates.current.get(name)?.writes, rate),
       figure(health?.hints),
       figure(health?.lastSyncMilliseconds, (age) => `${duration(age)} ago`));
   });
