@@ -11,6 +11,8 @@ extension ServerConfiguration {
     package static let grepsRange = 1...10_000
     package static let connectionsRange = 1...1_000_000
     package static let clientTimeoutRange = Duration.milliseconds(100)...(.seconds(3600))
+    package static let journalMemoryRange = (1 << 16)...(4 << 30)
+    package static let journalRetentionRange = Duration.seconds(1)...(.seconds(30 * 86_400))
     package static let hintMemoryRange = 0...(1 << 40)
     package static let hintAgeRange = Duration.seconds(1)...(.seconds(30 * 86_400))
     package static let repairIntervalRange = Duration.milliseconds(100)...(.seconds(600))
@@ -114,6 +116,11 @@ extension ServerConfiguration {
             "node.rebalance.autoRemoveAfter", rebalance.autoRemoveAfter,
             ClusterSetting.removalDelayRange)
         try check("maxConnections", maxConnections, Self.connectionsRange)
+        try check(
+            "node.limits.maxJournalMemory", node.limits.maxJournalMemory, Self.journalMemoryRange)
+        try check(
+            "node.timeouts.journalRetention", node.timeouts.journalRetention,
+            Self.journalRetentionRange)
         try check("clientTimeout", clientTimeout, Self.clientTimeoutRange)
     }
 

@@ -54,7 +54,7 @@ package final class ChangeJournal {
     }
 
     /// The highest memory limit. The distance between any two entries then fits into a link.
-    package static let maxMemoryLimit = 4 << 30
+    private static let maxMemoryLimit = 4 << 30
 
     // One thread uses a journal, so these properties skip Swift's run-time exclusivity checks.
     /// The time that new entries get.

@@ -34,7 +34,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     static let all =
         [write, writeReply, read, readReply, missed] + sync + repair + tombstoneGC + grep + keys
-        + outcomeRecovery + rebalancing
+        + outcomeRecovery + rebalancing + journal
 
     private static let write = MessageKind(
         name: "write",

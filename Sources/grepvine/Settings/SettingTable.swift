@@ -148,12 +148,12 @@ extension Setting {
             "Memory limit for each of the two tables of keys that clients cache; a full table "
                 + "invalidates its oldest keys."),
         Setting(
-            key: "journal.memory", .bytes((1 << 16)...(4 << 30)),
+            key: "journal.memory", .bytes(ServerConfiguration.journalMemoryRange),
             to: \.node.limits.maxJournalMemory, .limits, for: nodes,
             "Memory limit for the journal of changed keys, from which the change feed reads; a "
                 + "full journal drops its oldest entries."),
         Setting(
-            key: "journal.retention", .duration(.seconds(1)...(.seconds(30 * 86_400))),
+            key: "journal.retention", .duration(ServerConfiguration.journalRetentionRange),
             to: \.node.timeouts.journalRetention, .limits, for: nodes,
             "Time for which the journal of changed keys stays active after its last reader, so "
                 + "that the reader can resume from its cursor."),

@@ -1,0 +1,87 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import NodeTestSupport
+
+@Suite("Activation and coverage of a journal")
+struct JournalActivationTests {
+    private func active(_ cluster: ThreeNodeCluster) -> [Bool] {
+        cluster.nodes.map { $0.node.store.keyChanges.journal != nil }
+    }
+
+    private func interval(of key: Key, on test: TestNode) -> JournalCoverage.Interval? {
+        test.node.journalService.journal?.interval(
+            of: Partition(of: key), test.node.context, test.node.replica)
+    }
+
+    @Test("the first reader activates all nodes, until the retention after the last has passed")
+    func retention() {
+        let reader = JournalReader { $0.timeouts.journalRetention = .seconds(1) }
+        let cluster = reader.cluster
+        #expect(active(cluster) == [false, false, false])
+        let first = reader.subscribe()?.reached.journal
+        cluster.delayed = nil
+        cluster.run(for: .seconds(2))
+        #expect(active(cluster) == [true, true, true])
+        reader.send(JournalCancelMessage())
+        cluster.run(for: .milliseconds(500))
+        #expect(active(cluster) == [true, true, true])
+        cluster.run(for: .milliseconds(700))
+        #expect(active(cluster) == [false, false, false])
+        #expect(reader.subscribe(as: 2)?.reached.journal != first)
+    }
+
+    @Test("a link that comes up activates a peer of version 8", arguments: [7, 8] as [UInt16])
+    func linkUp(version: UInt16) {
+        let reader = JournalReader()
+        let (owner, peer) = (reader.owner, reader.cluster.nodes[1].node.id)
+        owner.node.handle(.linkDown(peer), at: owner.now)
+        reader.subscribe()
+        owner.node.handle(.linkUp(peer, protocolVersion: version), at: owner.now)
+        _ = reader.cluster.exchange()
+        #expect(active(reader.cluster)[1] == (version == 8))
+    }
+
+    @Test("a broken link closes the peer's subscriptions")
+    func linkDown() {
+        let reader = JournalReader()
+        reader.subscribe()
+        #expect(reader.owner.samples["journal_subscriptions"] == "1")
+        reader.owner.node.handle(.linkDown(reader.cluster.nodes[2].node.id), at: reader.owner.now)
+        #expect(reader.owner.samples["journal_subscriptions"] == "0")
+    }
+
+    @Test("recovery is not journaled, and raises the floor")
+    func recovery() {
+        let reader = JournalReader { $0.timeouts.operation = .milliseconds(100) }
+        let (cluster, owner) = (reader.cluster, reader.owner)
+        reader.send(JournalActivationMessage(remaining: .seconds(60)))
+        cluster.delayed = nil
+        cluster.run(for: .milliseconds(700))
+        cluster.store("a", on: [1, 2])
+        owner.change { $0.withReplica { $0.markDataLost(Partition(of: Key("a")), &$1) } }
+        #expect(interval(of: "a", on: owner) == nil)
+        _ = cluster.exchange()
+        #expect(cluster.value(of: "a", at: 0) == "v")
+        #expect(owner.samples["journal_entries_total"] == "0")
+        #expect(interval(of: "a", on: owner)?.floor == owner.now.wall + VersionClock.tolerance)
+        #expect(interval(of: "b", on: owner)?.floor == TestNode.start + VersionClock.tolerance)
+    }
+
+    @Test("the coverage of a partition ends when the node gives it up")
+    func givenUp() {
+        let reader = JournalReader()
+        let partition = Partition(of: Key("a"))
+        let floor = TestNode.start + VersionClock.tolerance
+        #expect(reader.subscribe()?.coverage?[partition] == .init(floor: floor))
+        reader.advance(.milliseconds(100))
+        let (topology, end) = (reader.cluster.topology(ownedBy: [1, 2]), reader.owner.now.wall)
+        reader.owner.change { $0.adopt(topology) }
+        reader.grant()
+        reader.advance(.milliseconds(500))
+        #expect(reader.batches[1]?.last?.coverage?[partition] == .init(floor: floor, end: end))
+    }
+}
