@@ -131,6 +131,27 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set first=v", "set b=v", "set a=v"])
     }
 
+    @Test("a version that was lost before its value was read does not hide the surviving one")
+    func lostValue() {
+        let feed = FeedCluster()
+        let reader = feed.open(isPolling: false) {
+            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+        }
+        feed.set("first", "v")
+        feed.run(for: .milliseconds(600))
+        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        feed.store("a", "2", newer, on: [2])
+        feed.run()
+        feed.store("a", "1", older, on: [0, 1])
+        feed.run()
+        feed.nodes[2].node.withReplica { replica, _ in _ = replica.drop(Partition(of: Key("a"))) }
+        feed.restart(2)
+        reader.isPolling = true
+        feed.poll(reader)
+        feed.run(for: .milliseconds(800))
+        #expect(reader.lines == ["set first=v", "set a=1"])
+    }
+
     @Test("a reader that the journals have left behind gets a gap, and continues")
     func trimmed() {
         let feed = FeedCluster(owners: [1]) { $0.limits.maxJournalMemory = 1 << 20 }

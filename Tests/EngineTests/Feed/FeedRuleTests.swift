@@ -145,6 +145,16 @@ struct FeedFrontierTests {
         #expect(stalled == time(150) && frontier.earliest == time(300))
     }
 
+    @Test("a quick move needs the old owner's journal, and tolerates the skew of the clocks")
+    mutating func quickMove() {
+        let new = journal(since: 50, read: 300, filled: 100)
+        let results = [
+            advance(new, intersection: 1),
+            advance(journal(since: 0, read: 101, end: 100), new, intersection: 1),
+        ]
+        #expect(results == [false, true] && frontier.earliest == time(300))
+    }
+
     @Test("a new owner that has restarted since the move does not continue the old one")
     mutating func restartAfterMove() {
         let journals = [journal(since: 0, read: 300, end: 200), journal(since: 201, read: 300)]
@@ -158,7 +168,7 @@ struct FeedFrontierTests {
         let restarted = journal(since: 150, read: 300)
         let hasWitness = advance(witness, restarted, restarted, intersection: 2)
         #expect(hasWitness && frontier.earliest == time(100))
-        witness.syncedThrough = time(155)
+        witness.syncedThrough = time(146)
         _ = advance(witness, restarted, restarted, intersection: 2)
         #expect(frontier.earliest == time(145))
         witness.syncedThrough = time(160)

@@ -66,7 +66,9 @@ extension ChangeStream {
     private func handle(
         _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: inout NodeContext
     ) {
-        candidate.failedReads += 1
+        // Only the reported version is owed to the reader. A later one may be lost.
+        if candidate.state.version == candidate.reported.version { candidate.failedReads += 1 }
+        candidate.state = candidate.reported
         guard candidate.failedReads >= FeedReads.maxAttempts else {
             candidate.stage = .needsRead
             reads.retryAt = context.now.instant + FeedReads.retryDelay
@@ -79,7 +81,8 @@ extension ChangeStream {
         let owners = context.topology?.owners(of: Partition(of: candidate.key)) ?? []
         if failure.code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
             // No owner has the version any more, so none can vouch for it if it reappears.
-            candidate.stage = .dropped
+            (candidate.stage, candidate.isLost) = (.dropped, true)
+            reopenWindow()
         } else {
             // The cursor must not pass the entry, and the other sources must not wait for it.
             rewind(source, &context)

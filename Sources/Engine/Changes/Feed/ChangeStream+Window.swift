@@ -40,8 +40,13 @@ extension ChangeStream {
         guard let index = index(of: node) else { return }
         sources[index].unsubscribe(retryingAfter: context.timeouts.retry, &context)
         queue.removeAll(from: node)
-        // Candidates of other sources may have been dropped as copies of the discarded ones.
-        for candidate in window { (candidate.stage, candidate.value) = (.new, nil) }
+        reopenWindow()
+    }
+
+    /// Decides the window's candidates again, because some may have been dropped in favour of one
+    /// that cannot be delivered.
+    func reopenWindow() {
+        for candidate in window where !candidate.isLost { candidate.reset() }
         (window, reads) = ([], FeedReads())
     }
 
@@ -64,7 +69,7 @@ extension ChangeStream {
         let size = min(max(query.maxBatchEvents, sizes.lowerBound), sizes.upperBound)
         window = queue.window(maxCount: size, maxUnsearched: Self.maxUnsearched)[...]
         var earlier: [DeliveredStates.Fingerprint: StateRank] = [:]
-        for candidate in window {
+        for candidate in window where !candidate.isLost {
             let rank = StateRank(candidate.state, countsExpiry: countsExpiry)
             if isCovered(candidate) || earlier[candidate.fingerprint].map({ $0 >= rank }) ?? false {
                 candidate.stage = .dropped

@@ -20,14 +20,19 @@ final class FeedCandidate {
     let source: NodeID?
     /// Whether the source could not match the state against the followed grep.
     let isUnsearched: Bool
+    /// The state that the source has reported, and the same or a later one to deliver.
+    let reported: ChangedState
     var state: ChangedState
     var hit: GrepHit?
     var value: [UInt8]?
     var stage = Stage.new
     var failedReads = 0
+    /// Whether the candidate was dropped because no owner has its version any more.
+    var isLost = false
 
     init(_ key: Key, _ state: ChangedState, from source: NodeID?, isUnsearched: Bool = false) {
         (self.key, self.state, self.source, self.isUnsearched) = (key, state, source, isUnsearched)
+        reported = state
         fingerprint = DeliveredStates.Fingerprint(key)
     }
 
@@ -41,6 +46,9 @@ final class FeedCandidate {
         let lines = hit?.lines.reduce(0) { $0 + 32 + $1.bytes.count + 16 * $1.matches.count }
         return key.bytes.count + 64 + (lines ?? value?.count ?? 0)
     }
+
+    /// Discards everything that was decided or read.
+    func reset() { (stage, state, value) = (.new, reported, nil) }
 
     /// Turns a value whose expiry time has passed into its removal.
     func expireIfDue(at now: WallTime) {

@@ -21,13 +21,16 @@ struct FeedFrontier {
 
     /// The part of a journal that concerns one partition.
     private struct Span {
-        let start, end, readThrough: WallTime
+        var start: WallTime
+        /// The earliest start that the span can have, which is that of the journal.
+        let since: WallTime
+        let end, readThrough: WallTime
         let syncedThrough: WallTime?
         let isReadable: Bool
     }
 
-    /// The time that is allowed for an owner to notice or receive a write that it has missed.
-    static let settleTime = Duration.seconds(10)
+    /// The time within which an owner notices that it is cut off and may be missing writes.
+    static let settleTime = Duration.seconds(1)
     private static let never = WallTime(milliseconds: .max)
 
     private var times: [WallTime]
@@ -54,6 +57,7 @@ struct FeedFrontier {
             for index in journals.indices {
                 if let span = Self.span(of: partition, in: journals[index]) { spans.append(span) }
             }
+            Self.joinMoves(&spans)
             let index = Int(partition.number)
             times[index] = Self.advanced(times[index], by: spans, intersection(partition))
             guard Self.reach(from: times[index], over: spans) < Self.never else { continue }
@@ -70,16 +74,27 @@ struct FeedFrontier {
 
     private static func span(of partition: Partition, in journal: borrowing Journal) -> Span? {
         guard let interval = journal.coverage[partition] else { return nil }
-        // The floor includes the clock tolerance. It is subtracted a second time because the end of
-        // a move is measured by the clocks of two nodes, which must not open a hole between them.
-        let start = max(journal.since, interval.floor + floorCorrection)
+        // A bulk copy must not seem to have ended earlier than it did by another node's clock.
+        let filled = JournalCoverage.time(ofFloor: interval.floor)
+        let start = filled > journal.since ? filled + ClusterTime.tolerance : journal.since
         let end = interval.end ?? never
         return Span(
-            start: start, end: end, readThrough: min(journal.readThrough, end),
-            syncedThrough: journal.syncedThrough, isReadable: journal.isReadable)
+            start: start, since: journal.since, end: end,
+            readThrough: min(journal.readThrough, end), syncedThrough: journal.syncedThrough,
+            isReadable: journal.isReadable)
     }
 
-    private static let floorCorrection = Duration.zero - VersionClock.tolerance * 2
+    /// Closes the holes that only the clocks of two nodes open between the spans of a move. The new
+    /// owner has always finished its copy before the old one gives up the partition.
+    private static func joinMoves(_ spans: inout [Span]) {
+        for old in spans.indices where spans[old].end < never {
+            let end = spans[old].end
+            for new in spans.indices
+            where spans[new].since <= end && spans[new].start <= end + VersionClock.tolerance {
+                spans[new].start = min(spans[new].start, end)
+            }
+        }
+    }
 
     private static func advanced(_ frontier: WallTime, by spans: [Span], _ needed: Int) -> WallTime
     {

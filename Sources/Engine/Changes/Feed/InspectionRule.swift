@@ -62,23 +62,25 @@ struct InspectionRule {
         guard let source = reply.source, let floor = reply.item.floor, let stored = reply.item.state
         else { return false }
         if countsExpiry, stored.kind == .expire, !reply.item.isExpiryUnread,
-            let expiry = stored.expiry, expiry > max(source.since, Self.time(ofFloor: floor))
+            let expiry = stored.expiry, expiry > max(source.since, JournalCoverage.time(ofFloor: floor))
         {
             return true
         }
         let mayBeBulkCopy =
-            Self.time(ofFloor: floor) > source.since && stored.version.clock.wall <= floor
+            JournalCoverage.time(ofFloor: floor) > source.since && stored.version.clock.wall <= floor
         return stored.version.clock > source.priorClock && !mayBeBulkCopy
     }
 
     /// Whether the reader has missed none of the owner's changes of the partition since its start.
     private func isCompleteSinceStart(_ reply: Reply) -> Bool {
         guard let source = reply.source, let floor = reply.item.floor else { return false }
-        return max(source.since, Self.time(ofFloor: floor)) <= start
+        return max(source.since, JournalCoverage.time(ofFloor: floor)) <= start
     }
+}
 
-    /// The time of the activation or bulk copy that has set a partition's floor.
-    private static func time(ofFloor floor: WallTime) -> WallTime {
+extension JournalCoverage {
+    /// Returns the time of the activation or bulk copy that has set a partition's floor.
+    static func time(ofFloor floor: WallTime) -> WallTime {
         floor + (.zero - VersionClock.tolerance)
     }
 }
