@@ -82,6 +82,18 @@ extension Client {
         }
     }
 
+    /// Returns the number and size of the keys with a prefix. The result says whether it is
+    /// complete.
+    package func statistics(
+        of prefix: [UInt8], timeout: Duration? = nil
+    ) async throws(Failure) -> PrefixStatistics {
+        guard prefix.count <= Key.maxLength else {
+            throw Failure(
+                .tooLarge, "the prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        }
+        return try await send(.statistics(of: prefix), at: nil, timeout: timeout)
+    }
+
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,
     /// or any node if it is nil.
     package func settings(

@@ -201,6 +201,7 @@ package struct Node: ~Copyable {
             releaseChunkedReads(of: session)
             cancelWaitingReads(of: session)
             cancelIngest(of: session)
+            keyspaceQueries.cancelStatistics(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
             pubSub.subscriptions.removeAll(of: session)
             tracker.close(session, &context)

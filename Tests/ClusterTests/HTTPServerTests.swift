@@ -60,6 +60,29 @@ extension ClusterTests {
             }
         }
 
+        @Test("a stream of changes is flushed promptly, and ends with an error at a shutdown")
+        func changes() async throws {
+            try await ProcessCluster.run(1) { cluster in
+                let port = cluster.plans[0].httpPort
+                let socket = try TCPSocket(port: port, timeout: .seconds(15))
+                try socket.write(Array("GET /v1/changes HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
+                var text = ""
+                func read(until part: String) throws {
+                    for _ in 0..<20 where !text.contains(part) {
+                        text += String(decoding: try socket.read() ?? [], as: UTF8.self)
+                    }
+                    try #require(text.contains(part))
+                }
+                try read(until: "checkpoint")
+                _ = try ProcessCluster.http(port: port, "/v1/keys/a", method: "PUT", body: "1")
+                try read(until: #"{"type":"change","key":"a""#)
+                try cluster.process(0).signal(SIGTERM)
+                let rest = try Self.rest(of: socket)
+                #expect(rest.contains(#"{"type":"error","code":"unavailable""#))
+                #expect(rest.hasSuffix("\r\n0\r\n\r\n"))
+            }
+        }
+
         @Test("the status has a report of every member, and names one that does not answer")
         func status() async throws {
             try await ProcessCluster.run { cluster in

@@ -320,6 +320,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                 KeyspaceQueryMessage(.count(partitions)).encoded(),
                 KeyspaceQueryMessage(.page(cursor: 1 << 54, limit: 10), allowsStale: true)
                     .encoded(),
+                {
+                    var query = StatisticsQuery(prefix: [1, 2])
+                    let entry = KeyScope.Entry(pattern: KeyPattern([42]), databases: .all)
+                    query.restriction = GrepRestriction(onReplicas: KeyScope([entry]))
+                    return KeyspaceQueryMessage(.totals(cursor: 7, query, partitions)).encoded()
+                }(),
             ]
                 + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([])].compactMap(\.self).map {
                     KeyspaceQueryMessage(.prefixed(cursor: 7, limit: 10, kind: nil, $0, partitions))
@@ -334,6 +340,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     var page = KeyspaceQueryResult()
                     (page.count, page.cursor) = (2, 3)
                     page.keys = [Key("a"), record.key]
+                    page.totals = [.text: .init(keys: 2, expiringKeys: 1, bytes: 9), .set: .init()]
                     return page.encoded()
                 }(),
             ]

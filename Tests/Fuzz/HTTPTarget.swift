@@ -56,6 +56,11 @@ enum HTTPTarget: FuzzTarget {
         let targets =
             HTTPRoute.table.map { "\($0.method) \($0.path)" }
             + GrepOption.table.map { "GET /v1/grep?pattern=t%77o&\($0.name)=1" }
+            + [
+                "GET /v1/grep?pattern=o&follow&existing=1", "GET /v1/stats?prefix=a",
+                "GET /v1/changes?prefix=a&existing&values&expiries&follow=0",
+                "GET /v1/changes?cursor=AAAA&limit=1",
+            ]
         return targets.map { FuzzInput.seed(0, text: ["\($0) HTTP/1.1\r\nHost: a\r\n\r\n"]) }
             + [authorization, "Authorization: Basic YW5uOng=\r\n"].map {
                 FuzzInput.seed(

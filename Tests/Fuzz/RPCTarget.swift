@@ -108,7 +108,13 @@ final class RPCTarget: FuzzTarget {
 
     static var seeds: [[UInt8]] {
         let key = Key("a")
+        var followed = ChangeQuery()
+        (followed.start, followed.grep) = (.existing, GrepQuery("a+"))
+        var resumed = ChangeQuery()
+        (resumed.start, resumed.includesValues) = (.cursor("AAAA"), true)
         let requests: [Request] = [
+            .changes(ChangeQuery()), .changes(followed), .changes(resumed), .changesNext(stream: 1),
+            .changesCancel(stream: 1), .statistics(StatisticsQuery(prefix: [97])),
             .get(key, nil), .set(key, value: [49], .text, .after(.seconds(1)), .all),
             .delete(key, nil), .expire(key, .never, nil), .flush, .grep(GrepQuery("a+")),
             .atomic(key, AtomicCommand([Array("incrby".utf8), [49]])), .grepNext(stream: 1),

@@ -21,6 +21,9 @@ final class TestHTTPClient {
 
     func revalidate() -> Bool { session.revalidate(node: &test.node, output: &output) }
 
+    /// Notifies the session that the node is shutting down.
+    func drain() { session.drain(node: &test.node, output: &output) }
+
     var isClosing: Bool { session.isClosing }
     var isStreaming: Bool { session.hasRequest }
     var awaitsClient: Bool { session.awaitsClient }

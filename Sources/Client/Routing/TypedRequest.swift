@@ -94,6 +94,14 @@ extension TypedRequest<KeyPlacement> {
     }
 }
 
+extension TypedRequest<PrefixStatistics> {
+    static func statistics(of prefix: [UInt8]) -> Self {
+        Self(.statistics(StatisticsQuery(prefix: prefix))) {
+            if case .statistics(let statistics) = $0 { statistics } else { nil }
+        }
+    }
+}
+
 extension TypedRequest<[SettingReport]> {
     static var settings: Self {
         Self(.settings) { if case .settings(let settings) = $0 { settings } else { nil } }

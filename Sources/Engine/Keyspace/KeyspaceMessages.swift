@@ -2,13 +2,16 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// The result of a keyspace query: a count of live keys (DBSIZE) or a page of keys (SCAN).
+/// The result of a keyspace query: a count of live keys (DBSIZE), a page of keys (SCAN), or one
+/// step of the statistics of a prefix.
 package struct KeyspaceQueryResult: Hashable, Sendable {
+    /// The number of keys. For statistics, the number of partitions that may have missed writes.
     package var count: UInt64 = 0
     package var keys: [Key] = []
     /// Where the next page starts; 0 after the last page. Between nodes it is a key hash in the
     /// sender's store, and in replies to clients a `ScanCursor`.
     package var cursor: UInt64 = 0
+    var totals: [ContentType: PrefixStatistics.Totals] = [:]
 
     /// Whether the cursor of a reply to a client points into the middle of a partition.
     package var endsWithinPartition: Bool { ScanCursor(cursor)?.position ?? 0 != 0 }
@@ -18,7 +21,7 @@ package struct KeyspaceQueryResult: Hashable, Sendable {
     package static let rejected = KeyspaceQueryResult(count: .max)
 }
 
-/// Requests the number of live keys in a set of partitions, or a page of their keys.
+/// Requests the number of live keys in a set of partitions, a page of their keys, or their totals.
 struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.keys
 
@@ -30,11 +33,15 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         /// Lists about `limit` keys with the prefixes, in those partitions, from `cursor`. The
         /// reply's cursor is 0 if no key is left. Requires protocol version 8.
         case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes, PartitionSet)
+        /// Takes one step of `LocalKeyTotals`. The reply's cursor is 0 if no key is left. Requires
+        /// protocol version 8.
+        case totals(cursor: UInt64, StatisticsQuery, PartitionSet)
 
         /// The partitions that the receiver must be able to serve.
         var partitions: [Partition] {
             switch self {
             case .count(let partitions), .prefixed(_, _, _, _, let partitions): partitions.elements
+            case .totals(_, _, let partitions): partitions.elements
             case .page(let cursor, _, _): [KeyHash(bits: cursor).partition]
             }
         }
@@ -71,6 +78,14 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             partitions.write(to: &body)
             body.write(uint16Prefixed: prefixes.encoded)
             if let kind { body.write(kind) }
+        case .totals(let cursor, let query, let partitions):
+            body.write(3 | flag)
+            body.write(cursor)
+            partitions.write(to: &body)
+            body.write(uint16Prefixed: query.prefix)
+            // The flag keeps a truncated message from selecting all keys.
+            body.write(UInt8(query.restriction?.scope == nil ? 0 : 1))
+            query.restriction?.scope?.write(to: &body)
         }
         return body.bytes
     }
@@ -96,6 +111,16 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             else { return nil }
             query = .prefixed(
                 cursor: cursor, limit: limit, kind: reader.readUInt8(), prefixes, partitions)
+        case 3:
+            guard let cursor = reader.readUInt64(), let partitions = PartitionSet(reading: &reader),
+                let prefix = reader.readUInt16Prefixed(), let hasScope = reader.readUInt8()
+            else { return nil }
+            var statistics = StatisticsQuery(prefix: Array(prefix))
+            if hasScope != 0 {
+                guard let scope = KeyScope(reading: &reader) else { return nil }
+                statistics.restriction = GrepRestriction(onReplicas: scope)
+            }
+            query = .totals(cursor: cursor, statistics, partitions)
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }
@@ -117,6 +142,10 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
         body.write(cursor)
         body.write(UInt32(keys.count))
         for key in keys { body.write(uint16Prefixed: key.bytes) }
+        for (type, totals) in totals.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
+            body.write(type.rawValue)
+            for number in [totals.keys, totals.expiringKeys, totals.bytes] { body.write(number) }
+        }
         return body.bytes
     }
 
@@ -131,7 +160,13 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
             guard let key = reader.readUInt16Prefixed() else { return nil }
             self.keys.append(Key(Array(key)))
         }
-        guard reader.remaining == 0 else { return nil }
+        while let type = reader.readUInt8() {
+            guard let keys = reader.readUInt64(), let expiring = reader.readUInt64(),
+                let bytes = reader.readUInt64()
+            else { return nil }
+            totals[ContentType(rawValue: type)] = PrefixStatistics.Totals(
+                keys: keys, expiringKeys: expiring, bytes: bytes)
+        }
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {

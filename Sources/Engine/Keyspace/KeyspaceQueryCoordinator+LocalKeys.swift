@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The owner's side of DBSIZE and SCAN.
+/// The owner's side of DBSIZE, SCAN and the statistics of a prefix.
 extension KeyspaceQueryCoordinator {
     /// Answers a peer's query, which was sent in `epoch`. A node that is behind the peer declines,
     /// because the partitions may have moved away from it.
@@ -10,13 +10,21 @@ extension KeyspaceQueryCoordinator {
         _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
+        let result = serve(message, epoch: epoch, &context, replica)
+        _ = context.send(result, id, to: peer)
+    }
+
+    /// Returns the result of a query, or `rejected` if this node cannot serve all its partitions.
+    func serve(
+        _ message: KeyspaceQueryMessage, epoch: UInt64, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> KeyspaceQueryResult {
         let isServed =
             epoch <= context.epoch
             && message.query.partitions.allSatisfy {
                 canServe(for: $0, allowsStale: message.allowsStale, context, replica)
             }
-        let result = isServed ? answer(message.query, &context, replica) : .rejected
-        _ = context.send(result, id, to: peer)
+        return isServed ? answer(message.query, &context, replica) : .rejected
     }
 
     private func answer(
@@ -42,6 +50,13 @@ extension KeyspaceQueryCoordinator {
                 from: cursor, through: last, of: replica.store, where: partitions.contains)
             context.metrics.listedRecords += UInt64(page.visited)
             return KeyspaceQueryResult(keys: page.keys, cursor: resume ?? 0)
+        case .totals(let cursor, let query, let partitions):
+            var totals = LocalKeyTotals(query, at: context.now.wall)
+            let resume = totals.count(partitions, from: cursor, in: replica.store)
+            context.metrics.listedRecords += UInt64(totals.visited)
+            let stale = partitions.elements.count { replica.state(of: $0, context) != .inSync }
+            return KeyspaceQueryResult(
+                count: UInt64(stale), cursor: resume ?? 0, totals: totals.types)
         }
     }
 }

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineGossip
 package import GrepvineStorage
 
-/// Coordinates DBSIZE and SCAN across the cluster.
+/// Coordinates DBSIZE, SCAN and the statistics of a prefix across the cluster.
 package struct KeyspaceQueryCoordinator {
     /// A DBSIZE or SCAN request that is waiting for replies from peers.
     struct Query {
@@ -82,6 +82,9 @@ package struct KeyspaceQueryCoordinator {
     }
 
     var pending: [UInt64: Query] = [:]
+    var statistics: [UInt64: PendingStatistics] = [:]
+    /// The unfinished shares of `statistics`, by the ID of their current step.
+    var statisticsShares: [UInt64: StatisticsShare] = [:]
     /// Until when SCAN covers each partition whose owners changed while this node was its master.
     var formerMasterUntil: [Partition: Instant] = [:]
 }
@@ -353,7 +356,9 @@ extension KeyspaceQueryCoordinator {
         _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        guard var query = pending[id], query.waiting.contains(peer) else { return }
+        guard var query = pending[id], query.waiting.contains(peer) else {
+            return onStatisticsReply(page, id, from: peer, epoch: epoch, &context, replica)
+        }
         if page == .rejected {
             return handleRejection(of: id, by: peer, epoch: epoch, &context, replica)
         }
@@ -382,6 +387,7 @@ extension KeyspaceQueryCoordinator {
     mutating func failAll(
         at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
+        reassignStatistics(at: peer, &context, replica)
         for id in pending.keys.sorted() {
             guard var query = pending[id], query.waiting.contains(peer) else { continue }
             query.attempt.unresponsive.insert(peer)
@@ -393,7 +399,7 @@ extension KeyspaceQueryCoordinator {
     mutating func onTimeout(
         _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        guard var query = pending[id] else { return }
+        guard var query = pending[id] else { return onStatisticsTimer(id, &context, replica) }
         guard query.attempt.deadline <= context.now.instant else {
             if query.awaitedEpoch == nil { query.attempt.unresponsive.formUnion(query.waiting) }
             return retry(id, query, &context, replica)

@@ -48,7 +48,7 @@ extension Node {
         work.grepStreams = greps.streams.count
         work.changeStreams = feeds.count
         work.searches = greps.localSearches.count
-        work.keyspaceQueries = keyspaceQueries.pending.count
+        work.keyspaceQueries = keyspaceQueries.pending.count + keyspaceQueries.statistics.count
         return work
     }
 }

@@ -188,8 +188,11 @@ extension Node {
         case .access, .job:
             context.reply(.failure(AccessDenial.unauthenticated.failure(user: "")), to: id)
         case .systemRecord(let request): start(request, id, deadline: deadline)
-        case .statistics:
-            context.reply(.failure(Failure(.badRequest, "this node has no statistics")), to: id)
+        case .statistics(let query):
+            guard context.topology != nil else {
+                return context.reply(.failure(notReadyFailure), to: id)
+            }
+            keyspaceQueries.beginStatistics(query, id, deadline: deadline, &context, replica)
         case .members: context.reply(.members(members()), to: id)
         case .explain(let key): context.reply(keyPlacement(of: key), to: id)
         case .prefixRule(let key):

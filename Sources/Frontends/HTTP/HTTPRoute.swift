@@ -54,6 +54,7 @@ struct HTTPRoute: Sendable {
         keys,
         grep,
         changes,
+        statistics,
         jobs,
         cluster,
         description,

@@ -93,7 +93,7 @@ extension Command {
     /// Maps command names from other tools to their `grepvine` equivalents, for suggestions.
     static let synonyms = [
         "ls": "keys", "list": "keys", "scan": "keys", "find": "grep", "search": "grep",
-        "rg": "grep", "info": "status", "health": "status", "ping": "status", "stats": "status",
+        "rg": "grep", "info": "status", "health": "status", "ping": "status", "du": "stats",
         "nodes": "members", "delete": "del", "rm": "del", "unset": "del",
         "put": "set", "write": "set", "read": "get", "cat": "get", "dump": "export",
         "add": "load", "upload": "load", "start": "serve", "run": "serve", "server": "serve",

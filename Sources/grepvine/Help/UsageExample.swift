@@ -186,6 +186,7 @@ extension Command {
         "check": [
             UsageExample("check --safe-to-stop n2", "exit with code 0 if n2 can be restarted now")
         ],
+        "stats": [UsageExample("stats logs/", "count the keys that begin with logs/")],
         "explain": [
             UsageExample("explain greeting", "show the key's owners, preferred owner first")
         ],

@@ -225,6 +225,7 @@ extension Setting {
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
             "mcp", "import", "export", "watch",
+            "import", "export", "stats",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
@@ -243,6 +244,9 @@ extension Setting {
             for: clientCommands.filter {
                 !["grep", "watch", "await-sync", "jobs wait"].contains($0)
                     && !(keyListingCommands + rebalanceCommands).contains($0)
+                !(["grep", "stats", "await-sync", "jobs wait"] + keyListingCommands
+                    + rebalanceCommands)
+                    .contains($0)
             }
                 + ["config show"],
             "Timeout for each request."),
@@ -251,6 +255,10 @@ extension Setting {
             default: .text("30s"), .connection, for: ["grep"],
             "Timeout for the entire search. With --follow, the time after which to exit; the"
                 + " default does not apply."),
+        Setting(
+            flag: "timeout", .duration(.milliseconds(1)...(.seconds(600))),
+            default: .text("30s"), .connection, for: ["stats"],
+            "Timeout for counting all keys."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: keyListingCommands,
@@ -329,7 +337,7 @@ extension Setting {
             flag: "json", .toggle, .output,
             for: [
                 "get", "set", "status", "members", "explain", "repair", "await-sync", "config show",
-                "config set", "config list", "bench", "inspect",
+                "config set", "config list", "bench", "inspect", "stats",
                 "load", "import", "version",
                 "keyring list", "keyring add", "keyring use", "keyring remove",
             ] + accessCommands + ruleCommands + chaosCommands + topologyCommands,

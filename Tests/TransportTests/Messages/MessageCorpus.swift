@@ -59,6 +59,9 @@ enum MessageCorpus {
         .expire("k", .at(WallTime(milliseconds: .max)), .all),
         .grep(GrepQuery("foo|bar")), .grep(fullQuery), .grep(recentQuery),
         .grepNext(stream: .max), .grepCancel(stream: 0),
+        .changes(ChangeQuery()), .changes(changeQuery(.existing)),
+        .changes(changeQuery(.cursor("AbC-_"))), .changesNext(stream: .max),
+        .changesCancel(stream: 0), .statistics(StatisticsQuery(prefix: [0, 255])),
         .trackedGet("k"), .trackedGet("k", atLeast: version), .invalidations(after: 7),
         .prefixRule("k"),
         .topology, .members, .explain("k"), .settings, .health, .keyring(.list),
@@ -109,6 +112,36 @@ enum MessageCorpus {
         return query
     }()
 
+    static func changeQuery(_ start: GrepvineFeedStart) -> ChangeQuery {
+        var query = ChangeQuery()
+        (query.start, query.prefix, query.grep) = (start, [0, 255], recentQuery)
+        (query.includesValues, query.includesExpiries) = (start == .existing, start != .existing)
+        (query.maxBatchEvents, query.maxBatchBytes) = (1, 2)
+        return query
+    }
+
+    static let changeBatch: ChangeBatch = {
+        let set = GrepvineChange(
+            key: "k", version: version, kind: .set, contentType: .json,
+            expiry: WallTime(milliseconds: 9), value: [])
+        var events: [ChangeEvent] = [.change(set), .hit(hits[1]), .flush(version), .endOfExisting]
+        for kind in GrepvineChange.Kind.allCases {
+            events.append(.change(GrepvineChange(key: "k", version: version, kind: kind)))
+        }
+        for reason in GrepvineGap.Reason.allCases {
+            events.append(.gap(GrepvineGap(reason: reason, partitions: 1024)))
+        }
+        return ChangeBatch(
+            stream: .max, events: events, cursor: "c", isCaughtUp: true, missingPartitions: 7)
+    }()
+
+    static let statistics: PrefixStatistics = {
+        var statistics = PrefixStatistics()
+        statistics.add([.text: .init(keys: 3, expiringKeys: 2, bytes: .max), .set: .init(keys: 1)])
+        (statistics.missingPartitions, statistics.reasons) = (1024, [.deadline, .stale])
+        return statistics
+    }()
+
     static let recentQuery: GrepQuery = {
         var query = GrepQuery("new")
         query.filter.newerThan = .seconds(90)
@@ -130,6 +163,10 @@ enum MessageCorpus {
             .written(WriteReceipt(version: version, acks: 2, owners: 3, existed: false)),
             .hits(GrepBatch(stream: 1, hits: [], summary: nil)),
             .hits(GrepBatch(stream: 2, hits: HitList(hits), summary: summary)),
+            .changes(changeBatch), .statistics(PrefixStatistics()), .statistics(statistics),
+            .changes(
+                ChangeBatch(
+                    stream: 0, events: [], cursor: nil, isCaughtUp: false, missingPartitions: 0)),
             .topology(topology(members: 5, replicas: 3)),
             .members([]), .members(statuses),
             .prefixRule(PrefixRule()),

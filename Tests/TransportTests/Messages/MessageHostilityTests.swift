@@ -97,6 +97,20 @@ struct MessageHostilityTests {
         #expect((MessageKind.request.reencoded(bytes) != nil) == isAccepted)
     }
 
+    @Test("a feed's limits, prefix and partition counts must be in range")
+    func changeLimits() {
+        var queries = [ChangeQuery](repeating: ChangeQuery(), count: 3)
+        queries[0].maxBatchEvents = 0
+        queries[1].maxBatchBytes = 0
+        queries[2].prefix = [UInt8](repeating: 1, count: Key.maxLength + 1)
+        for query in queries {
+            #expect(MessageKind.request.reencoded(Request.changes(query).encoded()) == nil)
+        }
+        var batch = MessageCorpus.changeBatch
+        batch.missingPartitions = Partition.count + 1
+        #expect(MessageKind.response.reencoded(Response.changes(batch).encoded()) == nil)
+    }
+
     private func expectStableEncoding(_ kind: MessageKind, _ bytes: [UInt8]) {
         guard let again = kind.reencoded(bytes) else { return }
         #expect(kind.reencoded(again) == again)
