@@ -40,6 +40,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	migration-test library-test jobs-test tracking-test tracing-test portable-test \
 	bench-changes bench-documents bench-commands clean soak
+	changes-test bench-documents bench-commands clean soak
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-19s %s\n", $$1, $$2 }'
@@ -183,6 +184,9 @@ monitoring-test: release .build/dashboard.json ## check the dashboard and the al
 jobs-test: release ## check deletion by pattern and import under failures; DOCUMENTS=N MEGABYTES=N
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/jobs-test.py --documents $(or $(DOCUMENTS),1000000)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/import-test.py --megabytes $(or $(MEGABYTES),1000)
+
+changes-test: release ## check followers of changes under load, kills, a cut-off, a join and a leave
+	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/changes-test.py
 
 library-test: deps ## build and run a package that depends on a tagged clone of HEAD (7 min)
 	SWIFT="$(SWIFT)" Scripts/library-test.py

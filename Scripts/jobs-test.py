@@ -15,7 +15,6 @@ import os
 import random
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
@@ -23,21 +22,10 @@ import threading
 import time
 
 sys.dont_write_bytecode = True
-from support import BINARY, Cluster, Node, check, failures, wait_until
+from support import BINARY, Cluster, Node, Redis, check, failures, wait_until
 
 TIMEOUT = 1200
 children = []
-
-
-class Redis:
-    def __init__(self, node):
-        self.socket = socket.create_connection(("127.0.0.1", node.resp), timeout=60)
-        self.replies = self.socket.makefile("rb")
-
-    def pipeline(self, commands):
-        """Sends commands whose replies are single lines, and returns those."""
-        self.socket.sendall("".join(f"{command}\r\n" for command in commands).encode())
-        return [self.replies.readline().strip().decode() for _ in commands]
 
 
 class Writer(threading.Thread):

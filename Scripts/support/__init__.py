@@ -119,6 +119,19 @@ class Node:
             connection.close()
 
 
+class Redis:
+    """A connection to the Redis port of a node."""
+
+    def __init__(self, node):
+        self.socket = socket.create_connection(("127.0.0.1", node.resp), timeout=60)
+        self.replies = self.socket.makefile("rb")
+
+    def pipeline(self, commands):
+        """Sends commands whose replies are single lines, and returns those."""
+        self.socket.sendall("".join(f"{command}\r\n" for command in commands).encode())
+        return [self.replies.readline().strip().decode() for _ in commands]
+
+
 class Cluster:
     """Three ready nodes, as a context manager: `with Cluster("--max-memory", "1GB") as nodes`."""
 

@@ -92,6 +92,7 @@ extension Simulator {
         beginClients()
         beginRedisClients()
         beginNearCaches()
+        beginFollowers()
         if let script = plan.topologyScript {
             runScript(script)
         } else {
@@ -103,11 +104,12 @@ extension Simulator {
         areClientsEnabled = false
         for machine in machines { checkPrefixLookup(on: machine) }
         run(until: now + 3 * Self.second)
+        suspendFollowers()
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
         withCalmNearCaches(runFinalReads)
         checkChunks()
-        checkRedisHistory()
+        withCheckedFollowers(checkRedisHistory)
         checkSpans()
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
     }
@@ -118,6 +120,7 @@ extension Simulator {
         if plan.hasRedisClients { count("run with Redis clients") }
         if plan.hasDirectClients { count("run with direct clients") }
         if plan.hasNearCaches { count("run with near caches") }
+        if plan.hasFollowers { count("run with followers") }
         if plan.fullMemory != nil { count("run with full memory") }
         if !plan.allowsFastPath { count("run without fast path") }
     }

@@ -10,7 +10,7 @@ struct UsageError: Error {
 struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
-                            [--revision N] [--topology-changes] [--spans]
+                            [--revision N] [--topology-changes] [--followers] [--spans]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
         """
@@ -22,6 +22,8 @@ struct Arguments: Sendable {
     private(set) var revision = SimulationPlan.latestRevision
     /// Whether to skip the seeds whose plans do not change the topology.
     private(set) var requiresTopologyChanges = false
+    /// Whether to skip the seeds whose plans have no followers.
+    private(set) var requiresFollowers = false
     private(set) var recordsSpans = false
     private(set) var isVerbose = false
     private(set) var isHelp = false
@@ -35,6 +37,7 @@ struct Arguments: Sendable {
             case "--planted-bug": plantedBug = try Self.bug(Self.value(of: argument, &arguments))
             case "--revision": revision = try Self.revision(Self.value(of: argument, &arguments))
             case "--topology-changes": requiresTopologyChanges = true
+            case "--followers": requiresFollowers = true
             case "--spans": recordsSpans = true
             case "--verbose", "-v": isVerbose = true
             case "--help", "-h": isHelp = true
@@ -45,8 +48,9 @@ struct Arguments: Sendable {
 
     /// Whether the options ask for a run of this seed.
     func selects(_ seed: UInt64) -> Bool {
-        !requiresTopologyChanges
-            || SimulationPlan(seed: seed, revision: revision).topologyScript != nil
+        let plan = SimulationPlan(seed: seed, revision: revision)
+        return (plan.topologyScript != nil || !requiresTopologyChanges)
+            && (plan.hasFollowers || !requiresFollowers)
     }
 
     static func value(
@@ -117,6 +121,7 @@ struct Arguments: Sendable {
               --planted-bug NAME  enable a deliberate bug to verify that the checkers find it
               --revision N        derive plans from seeds as this older revision did
               --topology-changes  run only the seeds in which the topology changes
+              --followers         run only the seeds in which clients follow changes
               --spans             trace all requests, and check the spans
               --verbose           print the trace of every run
 

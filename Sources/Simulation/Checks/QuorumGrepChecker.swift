@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
-/// Checks the results of greps at QUORUM against the history of the clients' writes (rule G5).
+/// Checks the results of greps at QUORUM against the history of the clients' writes (rule G5),
+/// and the events of followers against the same history.
 struct QuorumGrepChecker {
     /// The clients' knowledge of the writes when a grep began.
     struct Start {
@@ -16,7 +17,7 @@ struct QuorumGrepChecker {
 
         /// Keeps only the start of the value, because padding follows the words.
         init(_ value: [UInt8], expiry: WallTime?) {
-            (text, self.expiry) = (Array(value.prefix(100)), expiry)
+            (text, self.expiry) = (Array(value.prefix(textLength)), expiry)
         }
     }
 
@@ -25,11 +26,16 @@ struct QuorumGrepChecker {
         let document: Document?
         /// Nil while the client does not know it.
         var version: Version?
+        let isDelete: Bool
     }
+
+    /// The number of bytes that are kept of each value.
+    static let textLength = 100
 
     /// The writes of each key by call number, without those that certainly reached no replica.
     private var writes: [Key: [Int: Write]] = [:]
     private var documents: [Key: [Version: Document]] = [:]
+    private var deletes: [Key: Set<Version>] = [:]
     /// The versions of acknowledged exchanges. The commands of one Paxos round share a version,
     /// and their replies do not show which of them wrote its value.
     private var roundVersions: [Key: Set<Version>] = [:]
@@ -42,7 +48,8 @@ struct QuorumGrepChecker {
         case .exchange(let value): document = Document(value, expiry: nil)
         case .delete, .expire: document = nil
         }
-        writes[operation.key, default: [:]][call] = Write(document: document)
+        writes[operation.key, default: [:]][call] = Write(
+            document: document, isDelete: operation.kind == .delete)
     }
 
     mutating func complete(_ call: Int, of key: Key, _ outcome: HistoryChecker.Outcome) {
@@ -63,6 +70,7 @@ struct QuorumGrepChecker {
 
     private mutating func acknowledge(_ call: Int, of key: Key, _ version: Version) {
         writes[key]?[call]?.version = version
+        if writes[key]?[call]?.isDelete == true { deletes[key, default: []].insert(version) }
         if let document = writes[key]?[call]?.document {
             documents[key, default: [:]][version] = document
         }
@@ -88,6 +96,25 @@ struct QuorumGrepChecker {
         let mayMatch = live.contains { document in document.map { Self.selects(query, $0) } ?? true
         }
         return mayMatch ? nil : "returned \(hit.key), which does not match"
+    }
+
+    /// Returns the fault of a change whose value is cut to `textLength`, or nil if it is valid.
+    func fault(of change: GrepvineChange) -> String? {
+        let (key, version) = (change.key, change.version)
+        func fault(_ truth: String) -> String {
+            "delivered \(change.kind) \(key) \(version), \(truth)"
+        }
+        guard writes[key]?.isEmpty == false else { return fault("but the key was never written") }
+        if deletes[key]?.contains(version) == true {
+            return change.kind == .delete ? nil : fault("which is a delete")
+        }
+        guard let document = documents[key]?[version] else { return nil }
+        guard change.kind == .set else {
+            return document.expiry == nil ? fault("which is a value without an expiry") : nil
+        }
+        if change.expiry != document.expiry { return fault("which has another expiry") }
+        return change.value ?? document.text == document.text
+            ? nil : fault("which has another value")
     }
 
     /// Whether the grep had to find the key: its committed version matches, and no write that may

@@ -225,7 +225,7 @@ extension Simulator {
     /// Checks that each grep hit comes from a value that a client wrote. Hits may be stale while
     /// faults are active.
     func checkOrigin(of hits: [DocumentHit], _ call: Int) {
-        for hit in hits where !CoordinationWorkloads.owns(hit.key) && !RedisWorkload.owns(hit.key) {
+        for hit in hits where KeyValueWorkload.owns(hit.key) {
             for line in hit.lines where line.number == 1 {
                 if !checker.wasWritten(line.bytes, of: hit.key) {
                     violations.append(

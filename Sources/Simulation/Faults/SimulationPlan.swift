@@ -103,13 +103,18 @@ package struct SimulationPlan: Sendable {
     package private(set) var hasQuorumGreps = false
     /// Whether two clients have a near cache, as in one run in four.
     package private(set) var hasNearCaches = false
+    /// Whether two clients follow the change feed or a grep, as in one run in three.
+    package private(set) var hasFollowers = false
+    /// A limit in bytes on the journal of changes that is too small for a follower's absences. Set
+    /// in a quarter of the runs with followers.
+    package private(set) var journalMemory: Int?
 
     /// The number of machines, including those that start later.
     var machineCount: Int { nodes + (topologyScript?.spares ?? 0) }
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 7
+    package static let latestRevision = 8
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -150,6 +155,14 @@ package struct SimulationPlan: Sendable {
         if revision >= 5 { applyRevision5(seed: seed) }
         hasTransactionBursts = revision >= 6 && hasLedger
         if revision >= 7 { applyRevision7(seed: seed) }
+        if revision >= 8 { applyRevision8(seed: seed) }
+    }
+
+    /// Adds followers.
+    private mutating func applyRevision8(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 8 << 56)
+        hasFollowers = random.oneIn(3)
+        if hasFollowers, random.oneIn(4) { journalMemory = random.pick([2 << 10, 16 << 10]) }
     }
 
     /// Adds near caches, except beside Redis clients, which leave too few other clients.
@@ -220,13 +233,16 @@ package struct SimulationPlan: Sendable {
     }
 
     /// Returns a plan without random faults, for tests that script their own.
+    ///
+    /// - Parameter spares: The number of machines that join when the test starts the operator.
     package static func scripted(
-        nodes: Int, hintMemory: Int? = nil, evictingMemory: Int? = nil
+        nodes: Int, spares: Int = 0, hintMemory: Int? = nil, evictingMemory: Int? = nil
     ) -> SimulationPlan {
         var plan = SimulationPlan(seed: 1, revision: 1)
         plan.nodes = nodes
-        plan.disks = Array(repeating: false, count: nodes)
-        plan.skews = Array(repeating: .zero, count: nodes)
+        if spares > 0 { plan.topologyScript = TopologyScript(founders: nodes, joining: spares) }
+        plan.disks = Array(repeating: false, count: plan.machineCount)
+        plan.skews = Array(repeating: .zero, count: plan.machineCount)
         plan.hasLargeClockSkew = false
         plan.isEncrypted = false
         (plan.hasLedger, plan.isPersistent) = (false, false)
@@ -277,6 +293,7 @@ package struct SimulationPlan: Sendable {
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         if let fullMemory { configuration.limits.maxMemory = fullMemory }
+        if let journalMemory { configuration.limits.maxJournalMemory = journalMemory }
         configuration.limits.allowsFastPath = allowsFastPath
         configuration.limits.searchBatchSize = searchBatch
         // Large collections are stored in chunks. A tiny chunk size makes most of the workload's

@@ -7,7 +7,7 @@ extension Simulator {
     @discardableResult
     func checkHits(of client: SimulatedNearCache) -> [Key] {
         var missed: [Key] = []
-        for key in nearCacheKeys {
+        for key in workloadKeys {
             guard let hit = client.lookup(key, at: instant) else {
                 missed.append(key)
                 continue
@@ -57,7 +57,7 @@ extension Simulator {
         body()
         for (client, keys) in zip(nearCaches, cached) {
             let name = "the near cache of c\(client.client)"
-            if client.fitsAllKeys, keys.count * 2 < nearCacheKeys.count {
+            if client.fitsAllKeys, keys.count * 2 < workloadKeys.count {
                 violations.append("\(name) holds only \(keys) in a calm cluster")
             }
             let lost = checkHits(of: client).filter(keys.contains)
@@ -75,7 +75,7 @@ extension Simulator {
 
     /// The cached keys that have no expiry.
     private func lastingKeys(of client: SimulatedNearCache) -> [Key] {
-        nearCacheKeys.filter { key in
+        workloadKeys.filter { key in
             client.lookup(key, at: instant).map { $0?.expiry == nil } ?? false
         }
     }

@@ -89,6 +89,8 @@ final class SimulatedProcess {
     var isVoter = false
     /// Whether the process exits once its pending effects are performed.
     var isStopping = false
+    /// The state of each key that the trace has last shown.
+    var loggedStates: [Key: String] = [:]
 
     /// State of the outbound connection to one peer.
     struct Link {
@@ -158,6 +160,7 @@ enum SimulatedEvent {
     case direct(DirectClientEvent)
     case redis(RedisClientEvent)
     case nearCache(NearCacheEvent)
+    case follower(FollowerEvent)
     case fault(Int)
     /// A fault that has no schedule ends.
     case heal(FaultScheduleState.HealAction)
@@ -185,6 +188,7 @@ enum SimulatedEvent {
         case .direct(let event): event.machine
         case .redis(let event): event.machine
         case .nearCache(let event): event.machine
+        case .follower(let event): event.machine
         case .response, .client, .clientTimeout, .fault, .heal, .operate, .syncFailure, .blackout,
             .powerOn:
             nil

@@ -23,6 +23,7 @@ extension Simulator {
             sendRedisOutput(process)
         }
         collectSpans(of: process)
+        logStoredVersions(of: machine, process)
         sendFrames(of: machine, process)
         guard !process.isStopping else { return crash(machine.index) }
         let wake = max(now, process.node.nextWake.nanoseconds)
@@ -63,6 +64,10 @@ extension Simulator {
         case .reply(let response, let id) where id.session == SimulatedOperator.session:
             handleOperatorReply(response)
         case .reply(let response, let id):
+            if let connection = followerConnections[id.session] {
+                let event = FollowerEvent.response(response, number: id.number, connection)
+                return queue.add(.follower(event), at: now + clientLatency())
+            }
             guard let link = trackingLinks[id.session] else {
                 return reply(response, to: id, from: machine)
             }

@@ -60,7 +60,13 @@ final class Simulator {
     /// The connections of the near caches, including closed ones, by session.
     var trackingLinks: [UInt64: SimulatedTrackingLink] = [:]
     var nearCacheChecker = NearCacheChecker()
-    lazy var nearCacheKeys = workload.keys
+    lazy var workloadKeys = workload.keys
+    var followers: [SimulatedFollower] = []
+    /// The connections of the followers, including closed ones, by session.
+    var followerConnections: [UInt64: FollowerConnection] = [:]
+    /// The events that followers have received for the workload's keys, with shortened values.
+    var deliveredChanges: [GrepvineChange] = []
+    var deliveredHits: [(hit: GrepHit, query: GrepQuery)] = []
     /// Whether the run is in its final phase, in which reads establish the final value of each key.
     var isFinalPhase = false
     var finalEntries: [Key: Entry?] = [:]
@@ -176,6 +182,7 @@ final class Simulator {
         case .direct(let event): dispatch(event)
         case .redis(let event): dispatch(event)
         case .nearCache(let event): dispatch(event)
+        case .follower(let event): dispatch(event)
         case .syncFailure(let machine): machines[machine].wal?.failsNextSync = true
         case .fault(let index): toggleFault(index)
         case .heal(let action): if areFaultsEnabled { apply(action) }

@@ -6,6 +6,13 @@ struct TopologyHistory {
     /// The topology with the highest epoch.
     private(set) var latest: Topology?
 
+    /// The fewest owners that a partition has had in any epoch; nil if none has been recorded.
+    var fewestOwners: Int? {
+        byEpoch.values.flatMap { topology in
+            Partition.all.map { topology.establishedOwners(of: $0).count }
+        }.min()
+    }
+
     /// Records an adoption. Returns false if another topology was adopted for the same epoch.
     mutating func record(_ topology: Topology) -> Bool {
         if let known = byEpoch[topology.epoch] { return known.digest == topology.digest }

@@ -49,6 +49,11 @@ package struct TopologyScript: Sendable {
         }
     }
 
+    /// Creates a script with a single join.
+    init(founders: Int, joining: Int) {
+        (scenario, self.founders, steps) = (.mixed, founders, [.join(joining)])
+    }
+
     private static func randomStep(canShrink: Bool, _ random: inout SeededGenerator) -> Step {
         let percent = Int.random(in: 20...100, using: &random)
         let steps: [Step] = [

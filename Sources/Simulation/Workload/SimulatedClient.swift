@@ -87,6 +87,11 @@ struct KeyValueWorkload {
 
     init(_ plan: SimulationPlan) { self.plan = plan }
 
+    /// Whether a key belongs to this workload, and not to one of the others.
+    static func owns(_ key: Key) -> Bool {
+        !CoordinationWorkloads.owns(key) && !RedisWorkload.owns(key)
+    }
+
     var keys: [Key] {
         (0..<plan.hotKeys).map { key("hot", $0) } + (0..<plan.coldKeys).map { key("cold", $0) }
     }

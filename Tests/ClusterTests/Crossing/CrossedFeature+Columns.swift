@@ -6,6 +6,7 @@ extension CrossedFeature {
     static let all = [
         backup, grep, keys, del, expiry, eviction, fullMemory, flushAll, restart, httpKeys, ingest,
         quorumGrep, jobs, exportAndImport, mcp,
+        quorumGrep, jobs, exportAndImport, changesAndMCP,
     ]
 
     static let backup = CrossedFeature(name: "backup and restore", flushes: true) { cluster in

@@ -63,7 +63,8 @@ extension ModelCluster {
         fail(nil, "DBSIZE is \(try send([["DBSIZE"]])[0]), expected \(size)")
     }
 
-    private func compare(_ listed: [String], from source: String, selects: (String) -> Bool) {
+    /// Checks that `listed` has each existing key that `selects` accepts once, and no other.
+    func compare(_ listed: [String], from source: String, selects: (String) -> Bool) {
         for value in values {
             let count = listed.count { $0 == value.key }
             if count != (value.exists && selects(value.key) ? 1 : 0) {
@@ -88,15 +89,8 @@ extension ModelCluster {
         glob: String? = nil, atQuorum: Bool = false, selects: (String) -> Bool = { _ in true }
     ) async throws {
         let level = atQuorum ? "quorum" : "one"
-        let flags = ["-n", "-o", "--consistency", level] + (glob.map { ["--glob", $0] } ?? [])
-        let lines = try await tool(["grep", ModelValue.pattern] + flags, exitCodes: [0, 1])
-        let printed = lines.map { line in
-            let fields = line.split(separator: ":")
-            return Hit(
-                key: fields.dropLast(2).joined(separator: ":"),
-                line: fields.dropLast().last.flatMap { Int($0) }, label: String(fields.last ?? ""))
-        }
-        compare(printed, from: "grep \(flags)", selects: selects)
+        let flags = ["--consistency", level] + (glob.map { ["--glob", $0] } ?? [])
+        try await checkGrepCommand(flags, selects: selects)
 
         let command =
             ["GREP", ModelValue.pattern, "CONSISTENCY", level] + (glob.map { ["GLOB", $0] } ?? [])
@@ -111,6 +105,18 @@ extension ModelCluster {
                 key: fields[0], line: Int(fields[1]), label: String(decoding: label, as: UTF8.self))
         }
         compare(returned, from: "GREP \(glob ?? "*") at \(level)", selects: selects)
+    }
+
+    /// The part of `checkGrep` that runs `grepvine grep`, with any flags.
+    func checkGrepCommand(_ flags: [String], selects: (String) -> Bool) async throws {
+        let lines = try await tool(["grep", ModelValue.pattern, "-n", "-o"] + flags, exitCodes: [0, 1])
+        let printed = lines.map { line in
+            let fields = line.split(separator: ":")
+            return Hit(
+                key: fields.dropLast(2).joined(separator: ":"),
+                line: fields.dropLast().last.flatMap { Int($0) }, label: String(fields.last ?? ""))
+        }
+        compare(printed, from: "grep \(flags)", selects: selects)
     }
 
     private func compare(_ hits: [Hit], from source: String, selects: (String) -> Bool) {

@@ -1,0 +1,127 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+
+/// Compares the followers with the cluster after the faults.
+extension Simulator {
+    /// Resumes the followers, runs `body`, and compares them with the cluster before and after it.
+    /// The cluster must be quiescent, and `body` may write only in runs with Redis clients.
+    func withCheckedFollowers(_ body: () -> Void) {
+        guard !followers.isEmpty else { return body() }
+        isFinalPhase = true
+        checkResumedFollowers()
+        if plan.hasRedisClients {
+            body()
+            wait(until: "the replicas to converge", atMost: 30) { $0.replicaDivergence() == nil }
+            run(until: now + Self.second / 2)
+            suspendFollowers()
+            checkResumedFollowers()
+        } else {
+            body()
+        }
+        checkIdleResumption()
+        checkDeliveries()
+        checkRelease()
+    }
+
+    private func checkResumedFollowers() {
+        let keys = finalKeyStates()
+        awaitCaughtUpFollowers()
+        for follower in followers where follower.connection?.isCaughtUp == true {
+            compare(follower, with: keys)
+        }
+    }
+
+    private func awaitCaughtUpFollowers() {
+        resumeFollowers()
+        wait(until: "the followers to catch up", atMost: 60) { simulator in
+            simulator.followers.allSatisfy { $0.connection?.isCaughtUp == true }
+        }
+    }
+
+    /// Checks that a follower which has caught up gets nothing again from another node.
+    private func checkIdleResumption() {
+        suspendFollowers()
+        let before = repeatCount
+        awaitCaughtUpFollowers()
+        if repeatCount > before {
+            violations.append("a follower got changes again after it had caught up")
+        }
+    }
+
+    private var repeatCount: Int {
+        coverage["repeated change", default: 0]
+            + coverage["older version after a resumption", default: 0]
+    }
+
+    /// Returns the values that the members hold.
+    private func finalKeyStates() -> [Key: FinalKeyState] {
+        var states: [Key: FinalKeyState] = [:]
+        for process in machinesInService.compactMap(\.process) {
+            for partition in Partition.all where process.node.store.keys(in: partition) > 0 {
+                _ = process.node.store.scan(in: partition) { view in
+                    guard !view.isTombstone, !view.contentType.isHidden else { return true }
+                    let record = view.record
+                    if record.version > states[record.key]?.stored?.version ?? .zero {
+                        states[record.key] = FinalKeyState(stored: record, isSpilled: view.isStub)
+                    }
+                    return true
+                }
+            }
+        }
+        return states.filter { !InternalKey.contains($0.key.bytes) }
+    }
+
+    private func compare(_ follower: SimulatedFollower, with states: [Key: FinalKeyState]) {
+        let committed = checker.committedVersions
+        let keys = Set(states.keys).union(follower.copy.states.keys).union(acknowledgedWrites.keys)
+        let mayLoseWrites =
+            !follower.restartedMachines.isEmpty || plan.topologyScript != nil
+            || plan.evictingMemory != nil || plan.maxTombstoneBytes != nil
+        for key in keys.sorted() where key.bytes.starts(with: follower.prefix) {
+            var final = states[key] ?? FinalKeyState()
+            (final.time, final.mayBeEvicted) = (wall + checker.skew, checker.allowsEviction)
+            if mayLoseWrites { final.mayLoseAbove = committed[key] ?? .zero }
+            if let write = acknowledgedWrites[key], write.call >= follower.firstCall,
+                !calls[write.call].isRetry
+            {
+                final.acknowledged = write.version
+            }
+            final.isRequired = follower.query.start == .existing || final.acknowledged > .zero
+            if let grep = follower.query.grep, !isMatch(final, grep) { continue }
+            switch follower.copy.compare(key, with: final, for: follower.query) {
+            case .agrees: count("key compared with a follower")
+            case .hasLostVersion: count("delivered version that was lost later")
+            case .differs(let text):
+                let known = follower.copy.states[key].map { Self.summary(.change($0.change)) }
+                reportViolation(by: follower, "\(text): \(key); it has \(known ?? "nothing")")
+            }
+        }
+    }
+
+    private func isMatch(_ final: FinalKeyState, _ query: GrepQuery) -> Bool {
+        guard let key = final.stored?.key, KeyValueWorkload.owns(key),
+            let value = final.isSpilled ? finalEntries[key]??.value : final.stored?.value
+        else { return false }
+        return Self.holds(value.prefix(QuorumGrepChecker.textLength), Array(query.pattern.utf8))
+    }
+
+    /// Checks the deliveries against the history of the writes, all of which have ended.
+    private func checkDeliveries() {
+        let history = checker.quorumGreps
+        let start = QuorumGrepChecker.Start(time: WallTime(milliseconds: 0), committed: [:])
+        let faults =
+            deliveredChanges.compactMap(history.fault(of:))
+            + deliveredHits.compactMap { history.fault(of: $0.hit, $0.query, start, skew: .zero) }
+        violations += faults.map { "a feed \($0)" }
+        count("change delivered", times: deliveredChanges.count)
+        count("hit of a followed grep", times: deliveredHits.count)
+    }
+
+    private func checkRelease() {
+        suspendFollowers()
+        wait(until: "the streams and subscriptions to be released", atMost: 70) { simulator in
+            simulator.machines.compactMap(\.process).allSatisfy { $0.node.isReleased }
+        }
+    }
+}

@@ -1,0 +1,84 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineSimulation
+
+@Suite("Simulation runs with followers")
+struct FollowerScenarioTests {
+    private static let millisecond: Int64 = 1_000_000
+
+    @Test("followers miss nothing at 10,000 writes a second through kills, a cut-off and a join")
+    func underLoad() {
+        let simulator = Simulator(.scripted(nodes: 3, spares: 1), options: SimulationOptions())
+        simulator.areFaultsEnabled = false
+        for machine in simulator.machinesInService { simulator.start(machine.index) }
+        simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }
+        Self.addFollowers(to: simulator)
+        simulator.operate()
+        // The cluster admits the node after about two seconds.
+        simulator.run(until: simulator.now + 1_500 * Self.millisecond)
+        #expect(simulator.topologies.latest?.members.count == 3)
+        for tick in 0..<2_500 {
+            Self.injectFault(into: simulator, atMillisecond: tick)
+            for number in tick * 10..<tick * 10 + 10 { Self.write(number, in: simulator) }
+            simulator.run(until: simulator.now + Self.millisecond)
+        }
+        #expect(simulator.topologies.latest?.members.count == 4)
+        simulator.suspendFollowers()
+        simulator.wait(until: "convergence", atMost: 90) { $0.quiescenceBlocker() == nil }
+        simulator.withCheckedFollowers {}
+
+        #expect(simulator.violations + simulator.checker.violations == [])
+        #expect(simulator.checker.succeeded > 15_000 && simulator.coverage["join"] == 1)
+        #expect(simulator.coverage.keys.filter { $0.hasPrefix("gap") } == [])
+        #expect(simulator.coverage["resumption of a follower", default: 0] > 8)
+        #expect(simulator.coverage["key compared with a follower", default: 0] > 2_000)
+    }
+
+    private static func addFollowers(to simulator: Simulator) {
+        var (feed, grep) = (ChangeQuery(), ChangeQuery())
+        (feed.includesValues, grep.grep) = (true, GrepQuery("needle"))
+        for (number, query) in [feed, grep].enumerated() {
+            let follower = SimulatedFollower(
+                number: number, query: query, maxThinkTime: 5 * millisecond,
+                maxUptime: 600 * millisecond, maxAbsence: 300 * millisecond)
+            simulator.add(follower, after: 0)
+        }
+    }
+
+    private static func injectFault(into simulator: Simulator, atMillisecond tick: Int) {
+        switch tick {
+        case 200, 2_000: simulator.crash(1)
+        case 400, 2_200: simulator.start(1)
+        case 1_200: _ = simulator.block([0, 1, 3].flatMap { [($0, 2), (2, $0)] })
+        case 1_600: simulator.network.heal()
+        default: break
+        }
+    }
+
+    /// Sets or deletes one of 2,000 keys through a random member.
+    private static func write(_ number: Int, in simulator: Simulator) {
+        let key = Key("doc\(Int.random(in: 0..<2_000, using: &simulator.random))")
+        let value = Array("\(number) \(number % 3 == 0 ? "needle" : "hay")".utf8)
+        let kind: HistoryChecker.Kind = number % 7 == 0 ? .delete : .set(value: value, expiry: nil)
+        let machine = simulator.random.pick(simulator.machines.filter(\.isRecovered))
+        simulator.call(.init(kind, key, .quorum), of: 0, at: machine)
+    }
+
+    @Test("a follower that a tiny journal has left behind gets a gap and starts again")
+    func tinyJournal() throws {
+        let seeds = (1...500 as ClosedRange<UInt64>).filter {
+            SimulationPlan(seed: $0).journalMemory != nil
+        }
+        let report = seeds.lazy.map { Simulation.run(seed: $0) }.first {
+            $0.coverage["gap in a feed: trimmed"] != nil
+        }
+        #expect(try #require(report).violations == [])
+    }
+
+    @Test("plans of earlier revisions have no followers")
+    func earlierRevisions() {
+        #expect(!(1...50).contains { SimulationPlan(seed: $0, revision: 7).hasFollowers })
+    }
+}
