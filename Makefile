@@ -39,6 +39,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 	bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	migration-test library-test jobs-test tracking-test tracing-test portable-test \
+	mcp-test bench-mcp \
 	bench-changes bench-documents bench-commands clean soak
 	changes-test bench-documents bench-commands clean soak
 
@@ -151,6 +152,18 @@ tracking-test: release ## check redis-py's client-side cache against three nodes
 	.build/tracking-venv/bin/pip install --quiet redis==8.2.1
 	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/tracking-venv/bin/python Scripts/tracking-test.py
 
+# Releases of the official client, one for each revision of the protocol, with what they need.
+MCP_CLIENTS := '2.4.1 fastmcp==4.2.10' 1.30.0 '1.12.4 pydantic<2.12' '1.9.4 pydantic<2.12' \
+	'1.2.0 pydantic<2.12'
+
+mcp-test: release ## check the MCP server with five releases of the official client
+	@Scripts/install-packages.sh python3-venv
+	for client in $(MCP_CLIENTS); do \
+		venv=".build/mcp-$${client%% *}-venv"; \
+		python3 -m venv $$venv && $$venv/bin/pip install --quiet mcp==$$client && \
+		GREPVINE_BINARY="$(RELEASED)/grepvine" $$venv/bin/python -B Scripts/mcp-test.py || exit; \
+	done
+
 tracing-test: release ## export spans to MLflow, to otel-tui if installed, and to failed collectors
 	@Scripts/install-packages.sh python3-venv
 	python3 -m venv .build/tracing-venv
@@ -236,6 +249,13 @@ bench-documents: release ## compare grep over small documents with ripgrep and C
 	.build/chdb-venv/bin/pip install --quiet chdb==4.5.1 chdb-core==26.11.1
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		.build/chdb-venv/bin/python bench/documents.py $(BENCH_FLAGS)
+
+bench-mcp: release ## compare a grep through MCP with SCAN and MGET from Valkey (1 min)
+	@Scripts/install-packages.sh python3-venv
+	python3 -m venv .build/mcp-bench-venv
+	.build/mcp-bench-venv/bin/pip install --quiet mcp==2.4.1 'redis[hiredis]==8.2.1'
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		.build/mcp-bench-venv/bin/python bench/mcp_grep.py $(BENCH_FLAGS)
 
 bench-commands: release ## compare the CPU time of 20 everyday commands with Valkey (4 min)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \

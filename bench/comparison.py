@@ -1,6 +1,7 @@
 """Clusters on one core, alternating measurements and goals, for documents.py and commands.py."""
 
 import argparse
+import collections
 import contextlib
 import math
 import os
@@ -64,6 +65,19 @@ def start_nodes(stack, binary, count, *flags):
     cluster.await_members()
     cluster.await_sync()
     return cluster
+
+
+def await_indexes(cluster):
+    """Waits until no node has built an index for two seconds."""
+    history = collections.deque(maxlen=5)
+
+    def is_idle():
+        metrics = [node.metrics() for node in cluster.members]
+        history.append(tuple(
+            sum(each[name] for each in metrics) for name in ("indexing", "indexes_built_total")))
+        return history.count((0, history[-1][1])) == history.maxlen
+
+    wait_until("indexing ends", 300, is_idle, pause=0.5)
 
 
 def cpu_times(cluster):

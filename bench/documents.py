@@ -28,7 +28,7 @@ import chdb.session
 sys.dont_write_bytecode = True
 import comparison  # noqa: E402
 from comparison import (  # noqa: E402
-    HOST, Connection, Failure, alternate, call, cpu_times, encode, print_table, wait_until)
+    HOST, Connection, Failure, alternate, call, cpu_times, encode, print_table)
 
 WRITES_PER_SECOND = 5000
 WRITES_PER_BATCH = 100
@@ -126,16 +126,6 @@ class Nodes:
 
     def total(self, metric):
         return sum(node.metrics()[metric] for node in self.members)
-
-    def await_indexes(self):
-        """Waits until no node has built an index for two seconds."""
-        history = collections.deque(maxlen=5)
-
-        def is_idle():
-            history.append((self.total("indexing"), self.total("indexes_built_total")))
-            return history.count((0, history[-1][1])) == history.maxlen
-
-        wait_until("indexing ends", 300, is_idle, pause=0.5)
 
     def keys(self):
         return len(call(self.members[0].resp, "KEYS", LISTED_PREFIX + "*"))
@@ -241,7 +231,7 @@ def measure_greps(options, stack, scratch, documents):
         nodes = clusters[name] = Nodes(stack, binary, 3, commands)
         for query in queries[:-1]:
             times[query.name] |= compare(3, {f"{name} loaded": nodes.grep}, query)[0]
-        nodes.await_indexes()
+        comparison.await_indexes(nodes.cluster)
         data = nodes.total("memory_live_bytes")
         shares[name] = [
             100 * nodes.total(f"grep_{part}_bytes") / data for part in ("index", "indexed")]
@@ -309,7 +299,7 @@ def report_scaling(options, commands, goals):
                 name: Nodes(stack, binary, count, commands)
                 for name, binary in comparison.builds(options).items()}
             for nodes in clusters.values():
-                nodes.await_indexes()
+                comparison.await_indexes(nodes.cluster)
             samples = alternate(options.rounds, {
                 name: functools.partial(measure_scan, nodes) for name, nodes in clusters.items()})
             for name, nodes in clusters.items():

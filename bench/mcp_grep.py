@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""Compares a grep through MCP with loading all documents from Valkey and matching them in Python.
+
+    make bench-mcp
+    make bench-mcp BENCH_FLAGS='--size 1024'
+
+Both sides return the same keys, line numbers and lines. Grepvine runs at QUORUM on three nodes, and
+is called through the official client. Valkey is one server, read by redis-py with hiredis. The
+servers share one core, and the clients another. valkey-server must be on PATH.
+"""
+
+import asyncio
+import itertools
+import random
+import re
+import statistics
+import string
+import sys
+import time
+
+import mcp
+import redis
+
+sys.dont_write_bytecode = True
+import comparison  # noqa: E402
+from comparison import HOST, Failure, print_table, wait_until  # noqa: E402
+
+DOCUMENTS = 10_000
+GOAL = 50
+# Each query matches one line in ten documents.
+QUERIES = {
+    "literal": "deadline exceeded", "regular expression": r"ticket-\d{4} (failed|timed out)",
+    "ignoring case": "(?i)rollback plan"}
+
+
+def make_documents(size):
+    """Returns notes of about `size` bytes, whose words have the frequencies of Zipf's law."""
+    generator = random.Random(1)
+    words = [
+        "".join(generator.choices(string.ascii_lowercase, k=generator.randint(2, 9)))
+        for _ in range(20_000)]
+    weights = list(itertools.accumulate(1 / rank for rank in range(1, len(words) + 1)))
+    documents = {}
+    for number in range(DOCUMENTS):
+        chosen = generator.choices(words, cum_weights=weights, k=size * 10 // 65)
+        lines = [" ".join(chosen[start:start + 10]) for start in range(0, len(chosen), 10)]
+        planted = ["deadline exceeded", f"ticket-{number:04} failed", "Rollback Plan"]
+        if number % 1000 < len(planted):
+            lines[generator.randrange(len(lines))] += " " + planted[number % 1000]
+        documents[f"notes/{number:05}.md"] = "\n".join(lines) + "\n"
+    return documents
+
+
+def start_valkey(stack):
+    cluster = stack.enter_context(comparison.Cluster())
+    server, port = comparison.Server("valkey", cluster.scratch), comparison.free_ports(1)
+    server.command = ["valkey-server", "--bind", HOST, "--port", str(port), "--save", ""]
+    with comparison.on_server_core():
+        cluster.launch(server)
+    wait_until("Valkey listens", 30, lambda: "Ready to accept" in server.log())
+    return port
+
+
+def load(port, documents):
+    with redis.Redis(HOST, port) as client:
+        items = list(documents.items())
+        for start in range(0, len(items), 200):
+            client.mset(dict(items[start:start + 200]))
+
+
+def scan_and_match(client, pattern):
+    """Searches as quickly as plain Python can: only a matching document is split into lines."""
+    search, cursor, hits = re.compile(pattern.encode()).search, None, []
+    while cursor != 0:
+        cursor, keys = client.scan(cursor or 0, match="notes/*", count=1000)
+        for key, value in zip(keys, client.mget(keys) if keys else []):
+            if search(value):
+                hits += [
+                    (key.decode(), number, line.decode())
+                    for number, line in enumerate(value.split(b"\n"), 1) if search(line)]
+    return sorted(hits)
+
+
+async def grep(client, pattern):
+    result = await client.call_tool("grep", {"pattern": pattern, "prefix": "notes/"})
+    if result.is_error or not result.structured_content["complete"]:
+        raise Failure(result.content[0].text)
+    return [
+        (document["key"], line["line"], line["text"])
+        for document in result.structured_content["documents"] for line in document["lines"]]
+
+
+async def compare(rounds, valkey, node):
+    """Returns for each query the median seconds of Valkey, of stdio and of HTTP."""
+    command = mcp.StdioServerParameters(
+        command=comparison.DEFAULT_BINARY, args=["mcp", "--server", f"{HOST}:{node.rpc}"])
+    times = {name: ([], [], []) for name in QUERIES}
+    async with mcp.Client(command) as stdio, mcp.Client(f"http://{HOST}:{node.http}/mcp") as http:
+        for _, (name, pattern) in itertools.product(range(rounds), QUERIES.items()):
+            start = time.perf_counter()
+            expected = scan_and_match(valkey, pattern)
+            times[name][0].append(time.perf_counter() - start)
+            for client, samples in list(zip((stdio, http), times[name][1:])) * 5:
+                start = time.perf_counter()
+                hits = await grep(client, pattern)
+                samples.append(time.perf_counter() - start)
+                if hits != expected or not hits:
+                    raise Failure(f"the results of {pattern} differ: {hits} and {expected}")
+    return {name: list(map(statistics.median, samples)) for name, samples in times.items()}
+
+
+def measure(options, stack, goals):
+    comparison.print_versions(options, comparison.first_line("valkey-server", "--version"))
+    documents = make_documents(options.size)
+    cluster = comparison.start_nodes(stack, comparison.DEFAULT_BINARY, 3)
+    port = start_valkey(stack)
+    for each in (port, cluster.members[0].resp):
+        load(each, documents)
+    comparison.await_indexes(cluster)
+    valkey = stack.enter_context(redis.Redis(HOST, port))
+    rows = []
+    for name, (loaded, *greps) in asyncio.run(
+            compare(options.rounds, valkey, cluster.members[0])).items():
+        rows.append([name, *(f"{seconds * 1000:.2f}" for seconds in [loaded, *greps])])
+        for transport, seconds in zip(("stdio", "HTTP"), greps):
+            goals.at_least(f"{name} over {transport}, times faster", loaded / seconds, GOAL)
+    megabytes = sum(map(len, documents.values())) / 1e6
+    print_table(
+        f"Median milliseconds of one search of {DOCUMENTS:,} documents ({megabytes:.0f} MB)",
+        ["query", "SCAN and MGET", "MCP over stdio", "MCP over HTTP"], rows)
+
+
+if __name__ == "__main__":
+    parser = comparison.argument_parser(__doc__)
+    parser.add_argument("--size", type=int, default=4096, help="bytes in each document")
+    parser.add_argument("--rounds", type=int, default=11)
+    comparison.run(parser.parse_args(), measure)
