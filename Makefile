@@ -37,6 +37,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 	check demo dist dist-test deploy-test kubernetes-test docs upgrade-test bench bench-client \
 	bench-library bench-memory corpus bench-observability dashboard monitoring-test bench-grep \
 	bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
+	console-test screenshots \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	migration-test library-test jobs-test tracking-test tracing-test portable-test \
 	mcp-test bench-mcp \
@@ -176,6 +177,22 @@ http-test: release ## check the HTTP API with real programs; ONLY=NAME selects o
 	python3 -m venv .build/http-venv
 	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5 sccache==0.16.0
 	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/http-venv/bin/python -B Scripts/http-test $(ONLY)
+
+.build/console-venv/bin/playwright: Makefile
+	@Scripts/install-packages.sh python3-venv
+	python3 -m venv .build/console-venv
+	.build/console-venv/bin/pip install --quiet playwright==1.66.1 redis==8.2.1 pillow==13.0.0
+	@touch $@
+
+console-test: release .build/console-venv/bin/playwright ## check the web console in Chromium; ONLY=NAME
+	@Scripts/install-packages.sh chromium
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		.build/console-venv/bin/python -B Scripts/console-test.py $(ONLY)
+
+screenshots: release .build/console-venv/bin/playwright ## write the console's images in docs/images
+	@Scripts/install-packages.sh chromium fonts-inter fonts-jetbrains-mono
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		.build/console-venv/bin/python -B Scripts/console-screenshots.py
 
 .build/dashboard.json: deploy/grafana/dashboard.py deploy/grafana/panels.py Makefile
 	@Scripts/install-packages.sh python3-venv

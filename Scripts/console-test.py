@@ -1,0 +1,295 @@
+#!/usr/bin/env python3
+"""Checks the web console in headless Chromium against real nodes. Run it with `make console-test`.
+
+    Scripts/console-test.py [NAME...]
+
+Without names, all checks run. GREPVINE_BINARY is the binary (default .build/release/grepvine). The
+exit code is 1 if a check fails; the directory with the logs and a screenshot is then kept.
+"""
+
+import pathlib
+import re
+import sys
+from urllib.parse import quote
+
+import redis
+from playwright.sync_api import expect
+
+from support import BINARY, Cluster, Node, check, finish, free_ports, run, run_checks, wait_until
+from support.browser import chromium, console
+
+PHONE = {"viewport": {"width": 360, "height": 700}}
+HTML = '<img src="http://elsewhere.invalid/" onerror="alert(1)"><script>alert(2)</script>'
+
+
+def store(node, documents):
+    with redis.Redis(port=node.resp) as client, client.pipeline(transaction=False) as pipeline:
+        for key, value in documents.items():
+            pipeline.set(key, value)
+        pipeline.execute()
+
+
+def shows(page, selector, expected, claim):
+    """Waits until the elements have the texts in a list, or the only one contains a text."""
+    elements = expect(page.locator(selector))
+    (elements.to_have_text if isinstance(expected, list) else elements.to_contain_text)(expected)
+    check(True, claim)
+
+
+def search(browser):
+    with Cluster() as nodes, console(browser, nodes[0]) as page:
+        shows(page, ".empty", "No documents", "an empty cluster says how to load documents")
+        store(nodes[1], {
+            "notes/a": "before\nnaïve 😀 Needle, needles\nafter\n", "other/b": "a needle a.c abc",
+            **{f"many/{n:03}": f"item {n}" for n in range(120)}})
+        page.locator("#pattern").press_sequentially("needle")
+        shows(page, "mark", ["Needle", "needle", "needle"], "matches after non-ASCII are marked")
+        check(sum("/v1/grep" in url for url in page.urls) < 6, "typing is debounced", page.urls)
+        shows(page, ".context code", ["before", "after"], "context lines surround a match")
+        shows(page, "#summary", "Complete2 lines in 2 documents", "the result says it is complete")
+        page.get_by_label("Whole words").check()
+        shows(page, "mark", ["Needle", "needle"], "whole words")
+        page.get_by_label("Match case").check()
+        shows(page, ".hit h2", ["other/b"], "case")
+        page.go_back()
+        shows(page, "mark", ["Needle", "needle"], "Back restores the previous query")
+        page.go_forward()
+        page.reload()
+        shows(page, ".hit h2", ["other/b"], "the address holds the query")
+        page.fill("#pattern", "a.c")
+        shows(page, "mark", ["a.c", "abc"], "a regular expression")
+        page.get_by_label("Regular expression").uncheck()
+        shows(page, "mark", ["a.c"], "a literal")
+        page.get_by_label("Prefix").fill("notes/")
+        shows(page, ".empty", "No document below notes/", "a prefix")
+
+        page.goto(f"{nodes[0].url}/ui/?q=item(")
+        shows(page, "#summary", "Unclosed group", "an invalid pattern is explained")
+        page.fill("#pattern", "item")
+        pages = [[f"many/{n:03}" for n in range(120)][at:at + 50] for at in (0, 50, 100)]
+        for keys, button in zip(pages, ["Next", "Next", "Previous"]):
+            shows(page, ".hit h2", keys, f"a page starts at {keys[0]}")
+            page.get_by_role("button", name=button).click()
+        shows(page, ".hit h2", pages[1], "Previous returns to the page before")
+
+        held, cancelled = [], []
+        page.route("**/v1/grep?pattern=slow*", lambda route: held.append(route))
+        page.on("requestfailed", lambda request: cancelled.append(request.url))
+        with page.expect_request("**/v1/grep?pattern=slow*"):
+            page.fill("#pattern", "slow")
+        page.fill("#pattern", "abc")
+        shows(page, "mark", ["abc"], "a slow search does not delay the next")
+        check(any("slow" in url for url in cancelled), "the slow search is cancelled", cancelled)
+
+        page.goto(nodes[0].url)
+        page.get_by_role("link", name="notes/").click()
+        shows(page, ".listing li", ["notes/a"], "the root leads to a listing by folders")
+
+
+def documents(browser):
+    lines = "".join(f"line {n}\n" for n in range(1, 3001))
+    binary = bytes(5000) + b"wanted" + bytes(range(256))
+    with Cluster() as nodes, console(browser, nodes[0]) as page:
+        def open_match(pattern):
+            page.goto(f"{nodes[0].url}/ui/?q={quote(pattern)}")
+            page.locator(".match code").click()
+
+        store(nodes[0], {
+            "long": lines, "wide": "é" * 1_000_000 + " distant\n", "binary": binary, "empty": "",
+            b"odd/\xff/../%?#": b"caf\xe9 latin", f"html/{HTML}": f"markup {HTML} \u202e\x1b\n"})
+        with redis.Redis(port=nodes[0].resp) as client:
+            client.rpush("queue", *[f"task {n}" for n in range(1, 1001)])
+            client.set("queue2", "another key")
+            client.expire("long", 7300)
+
+        open_match("^line 2500$")
+        shows(page, ".target mark", ["line 2500"], "a document opens at its match")
+        expect(page.locator(".target")).to_be_in_viewport()
+        shows(page, ".document header", "Lines 2,400–2,899 of 3,000", "a long one has pages")
+        shows(page, ".facts", re.compile(r"in 2 h.*\w{16}@\w{16}.*Partition\d+"), "its metadata")
+        expect(page.locator(".owners .good")).to_have_count(3)
+        page.get_by_role("link", name="Next").click()
+        shows(page, ".document header", "Lines 2,900–3,000", "its last page")
+        open_match("distant")
+        shows(page, ".target code", "1.9 MiB omittedéé", "a line of 2 MB is cut around its match")
+        open_match("wanted")
+        shows(page, ".hex .target", "77 61 6e", "a binary value is a hex dump")
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Download").click()
+        check(pathlib.Path(download.value.path()).read_bytes() == binary, "a download is exact")
+        open_match("latin")
+        shows(page, ".target mark", ["latin"], "a key and a line that are not UTF-8")
+        open_match("task 900")
+        shows(page, ".target mark", ["task 900"], "an element of a collection")
+        shows(page, ".document header", "Elements 800–1,000", "no other key is mixed into it")
+        for key, text in [("empty", "Empty value"), ("absent", "No such key")]:
+            page.goto(f"{nodes[0].url}/ui/?key={key}")
+            shows(page, ".empty", text, f"an {key} value")
+
+        line = f"markup {HTML} ‹U+202E›␛"
+        for query, text in [("prefix=html/", "html/<img"), (f"q={quote(HTML)}&literal=true", line),
+                            (f"key={quote('html/' + HTML)}", line)]:
+            page.goto(f"{nodes[0].url}/ui/?{query}")
+            shows(page, "main", text, f"HTML is shown as text after ?{query[:6]}")
+            check(page.locator("main img, main script").count() == 0, "and makes no element")
+        outcome = page.evaluate("""() => {
+            try { document.body.innerHTML = "<b>"; } catch (error) { return error.name; } }""")
+        check(outcome == "TypeError", "the policy forbids parsing text as HTML", outcome)
+        wait_until("it is reported", lambda: page.evaluate("1") and page.faults)
+        page.faults.remove("require-trusted-types-for: trusted-types-sink")
+
+
+def follow(browser):
+    with Cluster() as nodes:
+        store(nodes[1], {"log/old": "error 0"})
+        with console(browser, nodes[0], "?q=error") as page:
+            page.get_by_role("switch", name="Follow").check()
+            shows(page, ".live", "Following", "the feed starts")
+            store(nodes[1], {"log/quiet": "fine", "log/new": f"error 1 {HTML}"})
+            shows(page, ".live .match code", [f"error 1 {HTML}"], "a new match appears")
+            shows(page, ".results .hit:has-text('log/old') mark", ["error"], "existing ones stay")
+            store(nodes[2], {"log/new": "error 2"})
+            shows(page, ".live .match code", ["error 2"], "a new version replaces the earlier one")
+
+            nodes[0].kill()
+            shows(page, ".live", "Reconnecting", "the page notices that its node has died")
+            store(nodes[1], {"log/missed": "error 3"})
+            nodes[0].start()
+            shows(page, ".live .match code", ["error 3", "error 2"], "it resumes from its cursor")
+
+            store(nodes[1], {f"log/{n}": "error\n" * 30 for n in range(1000)})
+            shows(page, ".live", "1,003 matching writes", "a burst is counted")
+            sizes = page.locator(".live .hit").count(), page.locator(".live .line").count()
+            check(sizes == (50, 1000), "and the page keeps a bounded part of it", sizes)
+            with page.expect_event("requestfailed", lambda request: "follow=true" in request.url):
+                page.get_by_role("switch", name="Follow").uncheck()
+            shows(page, ".live .hit", [], "the switch ends the stream")
+
+
+def cluster(browser):
+    with Cluster("--rebalance-bandwidth", "64k") as nodes, \
+            console(browser, nodes[0], "?view=cluster") as page:
+        shows(page, ".title", "Healthy", "a healthy cluster")
+        shows(page, ".legend dd", ["1,024", "0", "0", "0"], "all partitions have their replicas")
+        writes = page.locator(".tile:has-text('Writes') strong")
+
+        def is_counted():
+            store(nodes[2], {f"{n}": "x" * 4000 for n in range(1024)})
+            return re.match("[1-9]", writes.inner_text())
+
+        wait_until("the rate shows writes through another node", is_counted)
+        nodes[1].request("POST", "/v1/jobs", '{"action": "delete", "pattern": "<b>"}')
+        shows(page, ".subject", "delete <b>", "a job is listed")
+
+        seed = ["--seeds", f"127.0.0.1:{nodes[0].rpc}", "--gossip-preset", "local"]
+        fourth = Node("n4", free_ports(3), seed)
+        try:
+            fourth.start()
+            shows(page, ".members tr:has-text('n4')", "joining", "a node joins")
+            shows(page, ".rebalance", "of 768 moves done", "the moves show their progress")
+            expect(page.locator(".band.moving").first).to_be_attached()
+            nodes[0].tool("config", "set", "rebalance-bandwidth", "1g")
+            shows(page, ".panels", "No partitions are moving", "the moves end")
+            shows(page, ".legend dd", ["1,024", "0", "0", "0"], "with all replicas in place")
+        finally:
+            fourth.kill()
+        shows(page, ".members tr:has-text('n4')", "dead", "a node dies")
+        shows(page, ".legend dd", ["256", "768", "0", "0"], "its partitions lack a replica")
+        shows(page, ".title", "Unhealthy", "the cluster is unhealthy")
+        expect(page.locator(".arc.down").first).to_be_attached()
+
+        nodes[2].kill()
+        shows(page, ".legend .minority dd", re.compile("[1-9]"), "a second death costs quorums")
+        page.goto(f"{nodes[0].url}/ui/?q=absent&quorum=true")
+        shows(page, "#summary", "Incomplete", "a search at QUORUM is then incomplete")
+        shows(page, ".results > *", [re.compile("Matches may be missing")], "and not called empty")
+        page.get_by_role("link", name="Cluster").click()
+        expect(page.locator(".title")).to_contain_text("Unhealthy")
+        nodes[0].kill()
+        shows(page, ".notice", "The figures are from", "the page marks figures that are outdated")
+
+
+def login(browser):
+    run(BINARY, "certs", "create", "certs")
+    with Cluster(tls_dir="certs") as nodes:
+        def token(*flags):
+            return nodes[0].tool("token", "create", "--role", *flags)[1].strip()
+
+        def log_in(secret):
+            page.get_by_label("Token").fill(secret)
+            page.keyboard.press("Enter")
+
+        admin, reader, team = token("admin"), token("read"), token("read", "--prefix", "team/")
+        for key in ["team/a", "private/b"]:
+            nodes[0].tool("set", key, "needle")
+        # Playwright answers a browser's password dialog with these, which would skip the form.
+        dialog = {"username": "", "password": admin}
+        with console(browser, nodes[0], "?q=needle", http_credentials=dialog) as page:
+            shows(page, "h1", ["Log in"], "a closed node shows the form, not the browser's dialog")
+            log_in("wrong")
+            shows(page, ".notice", "The login failed", "a wrong token is refused")
+            log_in(team)
+            shows(page, ".hit h2", ["team/a"], "a token with a prefix finds only its keys")
+            page.reload()
+            shows(page, ".hit h2", ["team/a"], "the login survives a reload")
+            page.goto(f"{nodes[0].url}/ui/?key=private/b")
+            shows(page, ".notice", "Not permitted", "another key is refused")
+            page.get_by_role("link", name="Cluster").click()
+            shows(page, ".members", "may read all keys", "the cluster page says what it needs")
+            page.get_by_role("button", name="Log out").click()
+            check(page.evaluate("sessionStorage.length") == 0, "logging out forgets the token")
+            log_in(reader)
+            shows(page, ".members", "3 of 3 up", "a reader sees the members")
+            shows(page, ".ring", "role admin", "but not the ring")
+            page.get_by_role("button", name="Log out").click()
+            log_in(admin)
+            shows(page, ".legend .full", "1,024", "an administrator sees the ring")
+            kept = str([page.urls, page.context.storage_state()])
+            check(not any(secret in kept for secret in (admin, reader, team)),
+                  "no token is in an address, a cookie or local storage")
+            page.goto(f"{nodes[0].url}/ui/?q=needle&follow=true")
+            expect(page.locator(".live")).to_contain_text("Following")
+            nodes[1].tool("token", "revoke", admin)
+            shows(page, "main", "You were logged out", "revocation ends a stream and the login")
+
+
+def access(browser):
+    """The keyboard, the themes and a narrow screen."""
+    with Cluster() as nodes:
+        key = "folder/" + "k" * 200
+        store(nodes[0], {"a": "needle 1\nneedle 2", key: "needle" + "w" * 900})
+        with console(browser, nodes[0], "?view=cluster", color_scheme="dark") as page:
+            expect(page.locator(".ring svg")).to_be_visible()
+            page.keyboard.press("/")
+            page.keyboard.type("needle")
+            expect(page.locator("mark")).to_have_count(3)
+            for name in ["ArrowDown", "ArrowDown", "Enter"]:
+                page.keyboard.press(name)
+            shows(page, ".target code", ["needle 2"], "the keyboard alone searches and opens a hit")
+            page.go_back()
+            expect(page.get_by_role("link", name="a, line 2")).to_be_focused()
+            page.keyboard.press("Escape")
+            expect(page.locator("#pattern")).to_be_focused()
+            expect(page.locator("body")).to_have_css("background-color", "rgb(17, 17, 22)")
+            page.get_by_role("button", name="Dark theme", pressed=True).click()
+            page.reload()
+            expect(page.locator("body")).to_have_css("background-color", "rgb(247, 247, 249)")
+            check(True, "the theme follows the system until the user chooses one")
+        with console(browser, nodes[0], **PHONE) as page:
+            for query, content in [("q=needle", "mark"), ("prefix=folder/", ".listing"),
+                                   (f"key={key}", ".line"), ("view=cluster", ".ring svg")]:
+                page.goto(f"{nodes[0].url}/ui/?{query}")
+                expect(page.locator(content).first).to_be_visible()
+                width = page.evaluate("document.documentElement.scrollWidth")
+                check(width <= 360, f"?{query[:14]} fits a screen of 360 pixels", width)
+
+
+checks = {body.__name__: body for body in [search, documents, follow, cluster, login, access]}
+names = sys.argv[1:] or list(checks)
+if not set(names) <= set(checks):
+    sys.exit(f"usage: console-test.py [NAME...]; the names are {', '.join(checks)}")
+with chromium() as started:
+    for name in names:
+        print(f"== {name}", flush=True)
+        run_checks(name, lambda: checks[name](started))
+finish()
