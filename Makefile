@@ -37,12 +37,10 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 	check demo dist dist-test deploy-test kubernetes-test docs upgrade-test bench bench-client \
 	bench-library bench-memory corpus bench-observability dashboard monitoring-test bench-grep \
 	bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
-	console-test screenshots \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
 	migration-test library-test jobs-test tracking-test tracing-test portable-test \
-	mcp-test bench-mcp \
-	bench-changes bench-documents bench-commands clean soak
-	changes-test bench-documents bench-commands clean soak
+	changes-test mcp-test console-test screenshots bench-changes bench-mcp bench-documents \
+	bench-commands clean soak
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-19s %s\n", $$1, $$2 }'

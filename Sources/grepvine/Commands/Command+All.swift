@@ -2,8 +2,7 @@
 extension Command {
     static let all: [Command] = [
         .serve, .dev, .load, .importDocuments, .export,
-        .grep, .watch, .keys, .get, .set, .del, .ttl, .expire, .lock, .mcp, .status, .ready,
-        .grep, .keys, .stats, .get, .set, .del, .ttl, .expire, .lock, .status, .ready,
+        .grep, .watch, .keys, .stats, .get, .set, .del, .ttl, .expire, .lock, .mcp, .status, .ready,
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
         .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait,
         .explain, .inspect, .backupCreate, .backupVerify, .backupList, .restore, .repair,

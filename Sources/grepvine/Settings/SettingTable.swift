@@ -224,8 +224,7 @@ extension Setting {
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
-            "mcp", "import", "export", "watch",
-            "import", "export", "stats",
+            "mcp", "import", "export", "watch", "stats",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
@@ -242,11 +241,8 @@ extension Setting {
             key: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("5s"), .connection,
             for: clientCommands.filter {
-                !["grep", "watch", "await-sync", "jobs wait"].contains($0)
+                !["grep", "watch", "stats", "await-sync", "jobs wait"].contains($0)
                     && !(keyListingCommands + rebalanceCommands).contains($0)
-                !(["grep", "stats", "await-sync", "jobs wait"] + keyListingCommands
-                    + rebalanceCommands)
-                    .contains($0)
             }
                 + ["config show"],
             "Timeout for each request."),
