@@ -121,7 +121,9 @@ extension Simulator {
     private func checkRelease() {
         suspendFollowers()
         wait(until: "the streams and subscriptions to be released", atMost: 70) { simulator in
-            simulator.machines.compactMap(\.process).allSatisfy { $0.node.isReleased }
+            simulator.machines.compactMap(\.process).allSatisfy {
+                $0.node.pendingWork.changeStreams == 0
+            }
         }
     }
 }
