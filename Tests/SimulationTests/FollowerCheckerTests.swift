@@ -30,7 +30,7 @@ struct FollowerCheckerTests {
         var (copy, query) = (FollowerCopy(), ChangeQuery())
         (query.includesValues, query.includesExpiries) = (true, true)
         if isGrep { query.grep = GrepQuery("v") }
-        if let change { _ = copy.apply(change, stream: 1, isExisting: false) }
+        if let change { _ = copy.apply(change, stream: 1) }
         return copy.compare("k", with: final, for: query)
     }
 
@@ -38,7 +38,7 @@ struct FollowerCheckerTests {
     func order() {
         var copy = FollowerCopy()
         func apply(_ change: GrepvineChange, stream: Int) -> FollowerCopy.Anomaly? {
-            copy.apply(change, stream: stream, isExisting: false)
+            copy.apply(change, stream: stream)
         }
         #expect(apply(Self.change(.set, 2), stream: 1) == nil)
         #expect(

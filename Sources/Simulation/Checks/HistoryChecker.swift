@@ -207,6 +207,8 @@ package struct HistoryChecker {
     /// The newest version of each key that a QUORUM or ALL operation has returned.
     var committedVersions: [Key: Version] { keys.mapValues(\.committedVersion) }
 
+    func committedVersion(of key: Key) -> Version { keys[key]?.committedVersion ?? .zero }
+
     /// Returns whether a key that has had a version can be absent at `time`.
     func mayBeAbsent(_ key: Key, since version: Version, at time: WallTime) -> Bool {
         version == .zero || allowsEviction

@@ -8,16 +8,14 @@ struct FollowerCopy {
         var change: GrepvineChange
         /// The number of the stream that delivered it.
         let stream: Int
-        /// Whether it was delivered as an existing key, and not as a change.
-        let isExisting: Bool
     }
 
     /// An event that does not advance its key.
     struct Anomaly: Equatable {
         /// Whether the version is older than the one in the copy, and not merely the same.
         let isReversal: Bool
-        /// Whether the same stream has delivered the key's state as a change, or both events are
-        /// existing keys. No failure excuses that.
+        /// Whether the stream knew better, because it has delivered the newer state itself or has a
+        /// newer flush in its cursor. No failure excuses that.
         let isWithinStream: Bool
     }
 
@@ -25,21 +23,22 @@ struct FollowerCopy {
     /// The version up to which FLUSHALL has removed all keys.
     private(set) var flushed = Version.zero
 
-    mutating func apply(_ change: GrepvineChange, stream: Int, isExisting: Bool) -> Anomaly? {
+    mutating func apply(_ change: GrepvineChange, stream: Int) -> Anomaly? {
         guard change.version > flushed else {
-            return change.kind == .set ? Anomaly(isReversal: true, isWithinStream: false) : nil
+            return Anomaly(isReversal: true, isWithinStream: true)
         }
-        let state = State(change: change, stream: stream, isExisting: isExisting)
+        let state = State(change: change, stream: stream)
         guard let known = states[change.key], !Self.supersedes(change, known.change) else {
             states[change.key] = state
             return nil
         }
         let isReversal = Self.supersedes(known.change, change)
         if !isReversal { states[change.key] = state }
-        return Anomaly(
-            isReversal: isReversal,
-            isWithinStream: known.stream == stream && known.isExisting == isExisting)
+        return Anomaly(isReversal: isReversal, isWithinStream: known.stream == stream)
     }
+
+    /// Returns the version up to which the copy has the key's changes.
+    func version(of key: Key) -> Version { max(states[key]?.change.version ?? .zero, flushed) }
 
     mutating func flush(upTo version: Version) {
         flushed = max(flushed, version)
@@ -85,7 +84,7 @@ extension FollowerCopy {
 
     func compare(_ key: Key, with final: FinalKeyState, for query: ChangeQuery) -> Verdict {
         let known = states[key]?.change
-        let version = max(known?.version ?? .zero, flushed)
+        let version = version(of: key)
         if query.grep == nil, version < final.acknowledged {
             return .differs("missed \(final.acknowledged), which was acknowledged")
         }

@@ -44,25 +44,34 @@ extension Simulator {
         }
         follower.cursor = batch.cursor
         let isCaughtUp = batch.isCaughtUp && batch.missingPartitions == 0
-        if isCaughtUp, !connection.isCaughtUp { log { "\(follower.name) has caught up" } }
+        if isCaughtUp, let writes = connection.earlierWrites.take() {
+            log { "\(follower.name) has caught up" }
+            check(follower, has: writes)
+        }
         connection.isCaughtUp = isCaughtUp
         return true
     }
 
     private func record(_ change: GrepvineChange, on connection: FollowerConnection) {
         let follower = followers[connection.follower]
-        if !change.key.bytes.starts(with: follower.prefix) || InternalKey.contains(change.key.bytes) {
+        if !change.key.bytes.starts(with: follower.prefix) || InternalKey.contains(change.key.bytes)
+        {
             reportViolation(by: follower, "got \(change.key), which it has not selected")
         }
         let known = follower.copy.states[change.key]?.change
-        guard
-            let anomaly = follower.copy.apply(
-                change, stream: Int(connection.session), isExisting: connection.isListing)
-        else { return }
+        guard let anomaly = follower.copy.apply(change, stream: Int(connection.session)) else {
+            return
+        }
         let text =
             "got \(Self.summary(.change(change))) after"
             + " \(known.map { "\($0.kind) \($0.version)" } ?? "a flush")"
         if anomaly.isWithinStream { return reportViolation(by: follower, "\(text) in one stream") }
+        // Only an unreachable owner or a lost version excuses an older version.
+        if anomaly.isReversal, !connection.isExposedToFaults, let known,
+            mayLoseAbove(change.key, for: follower).map({ known.version <= $0 }) ?? true
+        {
+            return reportViolation(by: follower, "\(text) in a healthy cluster")
+        }
         log { "\(follower.name) \(text)" }
         count(anomaly.isReversal ? "older version after a resumption" : "repeated change")
     }
@@ -130,7 +139,8 @@ extension Simulator {
     /// whole history of a key that a follower has missed.
     func logStoredVersions(of machine: SimulatedMachine, _ process: SimulatedProcess) {
         guard trace.keepsLines, !followers.isEmpty else { return }
-        for key in Set(workloadKeys + busyKeys).sorted() {
+        let delivered = followers.flatMap(\.copy.states.keys)
+        for key in Set(workloadKeys + busyKeys + delivered).sorted() {
             let state = process.node.store.find(key).map {
                 "\($0.isTombstone ? "tombstone" : "value") \($0.version)"
             }

@@ -20,6 +20,7 @@ extension Simulator {
             body()
         }
         checkIdleResumption()
+        for follower in followers { checkPromptDelivery(to: follower) }
         checkDeliveries()
         checkRelease()
     }
@@ -49,6 +50,60 @@ extension Simulator {
         }
     }
 
+    /// Checks that a write reaches a connected follower without waiting for any timer.
+    private func checkPromptDelivery(to follower: SimulatedFollower) {
+        let key = Key(follower.prefix + Array("-\(follower.name)".utf8))
+        let value = Array("\(key) \(follower.query.grep?.pattern ?? "")".utf8)
+        let write = HistoryChecker.Operation(.set(value: value, expiry: nil), key, .quorum)
+        call(write, of: 0, at: random.pick(machinesInService))
+        run(until: now + 2 * follower.maxThinkTime + Self.second / 25)
+        guard let version = acknowledgedWrites[key]?.version else { return }
+        count("prompt delivery to a follower")
+        if follower.copy.states[key]?.change.version == version { return }
+        reportViolation(by: follower, "did not get \(key) promptly in a healthy cluster")
+    }
+
+    /// Checks that a follower which has just caught up has the writes that were acknowledged before
+    /// its stream was opened, except those that have been overwritten since.
+    ///
+    /// After a restart the only remaining journal may still lack such a write, which is then late.
+    func check(_ follower: SimulatedFollower, has writes: [Key: AcknowledgedWrite]) {
+        guard follower.restartedMachines.isEmpty, plan.journalMemory == nil else { return }
+        let processes = machines.compactMap(\.process)
+        for (key, write) in writes.sorted(by: { $0.key < $1.key })
+        where key.bytes.starts(with: follower.prefix) {
+            let records = processes.compactMap { $0.node.store.find(key) }
+            guard let newest = records.max(by: { $0.version < $1.version }),
+                newest.version == write.version
+            else { continue }
+            let isLasting = !newest.isTombstone && newest.expiry == nil && !checker.allowsEviction
+            guard
+                beganAfterStart(write, of: follower)
+                    || follower.query.start == .existing && isLasting,
+                follower.query.grep.map({
+                    isLasting && !newest.isStub && Self.isMatch(newest.record.value, $0)
+                }) ?? true
+            else { continue }
+            count("write checked when a follower caught up")
+            if follower.copy.version(of: key) >= write.version { continue }
+            reportViolation(by: follower, "has caught up without \(key) \(write.version)")
+        }
+    }
+
+    private func beganAfterStart(_ write: AcknowledgedWrite, of follower: SimulatedFollower) -> Bool
+    {
+        write.call >= follower.firstCall && !calls[write.call].isRetry
+    }
+
+    /// Returns the version above which the cluster may have lost writes of a key, because no quorum
+    /// had them; nil if it has lost none since the follower's start.
+    func mayLoseAbove(_ key: Key, for follower: SimulatedFollower) -> Version? {
+        let mayLoseWrites =
+            !follower.restartedMachines.isEmpty || plan.topologyScript != nil
+            || plan.evictingMemory != nil || plan.maxTombstoneBytes != nil
+        return mayLoseWrites ? checker.committedVersion(of: key) : nil
+    }
+
     private var repeatCount: Int {
         coverage["repeated change", default: 0]
             + coverage["older version after a resumption", default: 0]
@@ -73,25 +128,21 @@ extension Simulator {
     }
 
     private func compare(_ follower: SimulatedFollower, with states: [Key: FinalKeyState]) {
-        let committed = checker.committedVersions
         let keys = Set(states.keys).union(follower.copy.states.keys).union(acknowledgedWrites.keys)
-        let mayLoseWrites =
-            !follower.restartedMachines.isEmpty || plan.topologyScript != nil
-            || plan.evictingMemory != nil || plan.maxTombstoneBytes != nil
         for key in keys.sorted() where key.bytes.starts(with: follower.prefix) {
             var final = states[key] ?? FinalKeyState()
             (final.time, final.mayBeEvicted) = (wall + checker.skew, checker.allowsEviction)
-            if mayLoseWrites { final.mayLoseAbove = committed[key] ?? .zero }
-            if let write = acknowledgedWrites[key], write.call >= follower.firstCall,
-                !calls[write.call].isRetry
-            {
+            final.mayLoseAbove = mayLoseAbove(key, for: follower)
+            if let write = acknowledgedWrites[key], beganAfterStart(write, of: follower) {
                 final.acknowledged = write.version
             }
             final.isRequired = follower.query.start == .existing || final.acknowledged > .zero
             if let grep = follower.query.grep, !isMatch(final, grep) { continue }
             switch follower.copy.compare(key, with: final, for: follower.query) {
             case .agrees: count("key compared with a follower")
-            case .hasLostVersion: count("delivered version that was lost later")
+            case .hasLostVersion:
+                log { "\(follower.name) has a version of \(key) that was lost" }
+                count("delivered version that was lost later")
             case .differs(let text):
                 let known = follower.copy.states[key].map { Self.summary(.change($0.change)) }
                 reportViolation(by: follower, "\(text): \(key); it has \(known ?? "nothing")")
@@ -103,7 +154,11 @@ extension Simulator {
         guard let key = final.stored?.key, KeyValueWorkload.owns(key),
             let value = final.isSpilled ? finalEntries[key]??.value : final.stored?.value
         else { return false }
-        return Self.holds(value.prefix(QuorumGrepChecker.textLength), Array(query.pattern.utf8))
+        return Self.isMatch(value, query)
+    }
+
+    private static func isMatch(_ value: [UInt8], _ query: GrepQuery) -> Bool {
+        holds(value.prefix(QuorumGrepChecker.textLength), Array(query.pattern.utf8))
     }
 
     /// Checks the deliveries against the history of the writes, all of which have ended.

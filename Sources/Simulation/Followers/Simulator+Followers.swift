@@ -79,6 +79,7 @@ extension Simulator {
             follower: follower.number, session: lastSessionID, to: machine,
             isExposedToFaults: !isFinalPhase)
         (follower.connection, followerConnections[connection.session]) = (connection, connection)
+        connection.earlierWrites = acknowledgedWrites
         var query = follower.query
         if let cursor = follower.cursor {
             query.start = .cursor(cursor)
