@@ -5,7 +5,7 @@ import Testing
 extension CrossedFeature {
     static let all = [
         backup, grep, keys, del, expiry, eviction, fullMemory, flushAll, restart, httpKeys, ingest,
-        quorumGrep, jobs, exportAndImport, mcp, changesAndMCP,
+        quorumGrep, jobs, exportAndImport, changesAndMCP,
     ]
 
     static let backup = CrossedFeature(name: "backup and restore", flushes: true) { cluster in

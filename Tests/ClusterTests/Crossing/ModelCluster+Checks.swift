@@ -20,6 +20,7 @@ extension ModelCluster {
         try await awaitSync()
         try await checkKeys()
         try await checkRedisKeys()
+        try checkStatistics()
         try await checkGrep()
     }
 
@@ -109,7 +110,8 @@ extension ModelCluster {
 
     /// The part of `checkGrep` that runs `grepvine grep`, with any flags.
     func checkGrepCommand(_ flags: [String], selects: (String) -> Bool) async throws {
-        let lines = try await tool(["grep", ModelValue.pattern, "-n", "-o"] + flags, exitCodes: [0, 1])
+        let lines = try await tool(
+            ["grep", ModelValue.pattern, "-n", "-o"] + flags, exitCodes: [0, 1])
         let printed = lines.map { line in
             let fields = line.split(separator: ":")
             return Hit(

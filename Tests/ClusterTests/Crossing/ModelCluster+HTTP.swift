@@ -53,6 +53,64 @@ extension ModelCluster {
             fail(value.key, "GET over HTTP returned \(reply.body.utf8.count) wrong bytes")
         }
     }
+
+    /// Checks the totals of each type in `/v1/stats`. The replicas must be in sync.
+    func checkStatistics() throws {
+        let body = try http("GET", "/v1/stats").body
+        let types = try Self.decode(Statistics.self, body).types
+        if types.values.reduce(0, { $0 + $1.keys }) != values.count(where: \.exists) {
+            fail(nil, "/v1/stats has a wrong number of keys: \(body)")
+        }
+        for type in ValueKind.DataType.allCases {
+            let expected = values.filter { $0.exists && $0.kind.type == type }
+            let totals = types.filter { type.isNamed($0.key) }.values
+            let bytes = expected.reduce(0) { $0 + $1.lines($1.elements).utf8.count }
+            let overhead = expected.reduce(0) { $0 + 200 + 50 * $1.elements.count }
+            guard totals.reduce(0, { $0 + $1.keys }) == expected.count,
+                totals.reduce(0, { $0 + $1.expiringKeys }) == expected.count(where: \.hasExpiry),
+                (bytes...bytes + overhead).contains(totals.reduce(0) { $0 + $1.bytes })
+            else {
+                fail(nil, "/v1/stats has \(totals) for \(expected.count) × \(type) of \(bytes) B")
+                continue
+            }
+        }
+    }
+
+    /// Checks the requests with which the console shows a value: a range of a string's lines, or a
+    /// grep for all elements of a collection, whose type it takes from the error message.
+    func checkConsoleReads(of key: String) throws {
+        let value = try #require(model[key])
+        let page = try http("GET", "/v1/keys/\(key)?lines=2-3", header: "Range: bytes=0-65535")
+        guard value.kind.type != .string else {
+            if page.body == value.lines(Array(value.elements[1...2])) { return }
+            return fail(key, "a range of lines returned \(page)")
+        }
+        if page.status != 409 || !page.body.contains("holds a") {
+            fail(key, "a range of lines returned \(page)")
+        }
+        let records = try http("GET", "/v1/grep?pattern=&prefix=\(key)").body
+        let labels = records.utf8.split(separator: 0x0a).count {
+            String(decoding: $0.prefix(300), as: UTF8.self).contains("Jobs")
+        }
+        if labels != value.elements.count { fail(key, "an empty pattern found \(labels) elements") }
+    }
+
+    /// Decodes JSON whose members have names in snake case.
+    static func decode<Value: Decodable>(_ type: Value.Type, _ text: String) throws -> Value {
+        let decoder = JSONDecoder()
+        decoder.keyDecodingStrategy = .convertFromSnakeCase
+        return try decoder.decode(type, from: Data(text.utf8))
+    }
+}
+
+private struct Statistics: Decodable {
+    struct Totals: Decodable {
+        let keys: Int
+        let expiringKeys: Int
+        let bytes: Int
+    }
+
+    let types: [String: Totals]
 }
 
 private struct ListingPage: Decodable {

@@ -5,6 +5,11 @@ struct ValueKind: Hashable, CustomStringConvertible {
     /// A data type, named as `TYPE` names it.
     enum DataType: String, CaseIterable {
         case string, hash, list, set, zset, stream
+
+        /// Whether a JSON record or report may give a value of this type that name.
+        func isNamed(_ name: String) -> Bool {
+            self == .string ? ["bytes", "text"].contains(name) : name == rawValue
+        }
     }
 
     let type: DataType
