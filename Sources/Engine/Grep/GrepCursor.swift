@@ -20,7 +20,8 @@ package struct GrepCursor: Equatable {
         body.write(Self.fingerprint(of: query, cluster))
         body.write(UInt64(position.line))
         body.write(UInt64(position.matchingLines))
-        body.write(UInt64(notBefore?.milliseconds ?? 0))
+        // A large maximum age ends before 1970, and 0 stands for none.
+        body.write(UInt64(notBefore.map { max(1, $0.milliseconds) } ?? 0))
         body.write(uint16Prefixed: position.key.bytes)
         return Self.seal(of: cluster).text(of: body.bytes)
     }

@@ -29,6 +29,16 @@ struct FeedCursorTests {
         }
     }
 
+    @Test("a grep whose maximum age ends before 1970 has a cursor")
+    func ancientAge() throws {
+        var query = GrepQuery("a")
+        query.filter.notBefore = time(-5)
+        let (cluster, position) = (NodeID(high: 9, low: 9), GrepPosition(key: Key("k")))
+        let text = GrepCursor.text(at: position, of: query, cluster: cluster)
+        let cursor = try GrepCursor(text, for: query, cluster: cluster)
+        #expect(cursor == GrepCursor(position, notBefore: WallTime(milliseconds: 1)))
+    }
+
     @Test("the table is not complete for the versions that it has forgotten (rule F2)")
     func generations() {
         var table = DeliveredStates(floor: HybridTimestamp(time(10)), generationSize: 2)
