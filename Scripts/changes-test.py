@@ -12,6 +12,7 @@ import collections
 import contextlib
 import http.client
 import json
+import os
 import random
 import re
 import signal
@@ -160,16 +161,22 @@ class Follower(threading.Thread):
         super().__init__(daemon=True)
         self.nodes, self.stay, self.copy = nodes, stay, catch_up(nodes[0], Copy())
         self.stopping, self.lock = threading.Event(), threading.Lock()
+        # The time at which the last stream that caught up was opened.
+        self.complete_at = 0
 
     def run(self):
         node = None
         while not self.stopping.wait(0.05):
             node = random.choice([other for other in self.nodes if other is not node])
             with self.lock, contextlib.suppress(OSError, http.client.HTTPException):
-                end, cursor = time.monotonic() + self.stay, self.copy.cursor
+                opened, cursor = time.monotonic(), self.copy.cursor
                 for record in records(node, self.copy, "true"):
                     self.copy.apply(record)
-                    if time.monotonic() > end and self.copy.cursor != cursor:
+                    if record["type"] != "checkpoint":
+                        continue
+                    if record.get("caught_up") and not record.get("missing_partitions"):
+                        self.complete_at = opened
+                    if self.copy.cursor != cursor and time.monotonic() > opened + self.stay:
                         break
 
     def stop(self):
@@ -198,6 +205,13 @@ class Command:
     def new_lines(self):
         *lines, self.rest = (self.rest + self.output.read()).split("\n")
         return lines
+
+    def has_printed(self, serial):
+        """Returns whether the output ends with a value that is at least as recent as `serial`."""
+        with open(f"{self.name}.out", "rb") as output:
+            output.seek(max(0, output.seek(0, os.SEEK_END) - 8192))
+            values = re.findall(rb"needle-(\d+)", output.read())
+        return any(int(value) >= serial for value in values) or self.process.poll() is not None
 
     def read_until(self, consume, condition):
         """Passes each new line to `consume` until `condition` holds, then stops the command."""
@@ -236,11 +250,23 @@ def command(node, *arguments):
         raise RuntimeError(f"{arguments} failed: {output[-500:]}")
 
 
-def inject_faults(nodes, spare, writer, away):
-    """Injects one fault after the other. Followers hold `away` while they are connected."""
-    def keep_up(description):
+def inject_faults(nodes, spare, writer, followers, commands):
+    """Injects one fault after the other. The last follower is away during each."""
+    away = followers[-1].lock
+
+    def keep_up(description, seconds=2):
         print(f"    {description}", flush=True)
-        time.sleep(2)  # The length of the outage or the pause; no check depends on it.
+        time.sleep(seconds)
+
+    def recover(description):
+        """A reader that has not caught up before all owners have failed would get a gap."""
+        keep_up(description)
+        now, serial = time.monotonic(), writer.serial
+        wait_until(
+            "the followers have caught up",
+            lambda: all(follower.complete_at > now for follower in followers), TIMEOUT)
+        for each in commands:
+            wait_until(f"{each.name} has caught up", lambda: each.has_printed(serial), TIMEOUT)
 
     for node, data in [(nodes[0], "with"), (nodes[2], "without")]:
         with away:
@@ -248,26 +274,25 @@ def inject_faults(nodes, spare, writer, away):
             keep_up(f"{node.name} is killed, and restarts {data} a data directory")
             node.start()
             await_health(nodes)
-        keep_up(f"{node.name} has recovered")
+        recover(f"{node.name} has recovered")
     # A write that times out at the isolated node could overtake its own repetition.
     writer.use([nodes[0], nodes[2]])
     with away:
         command(nodes[1], "chaos", "partition")
-        keep_up(f"{nodes[1].name} is cut off")
-        time.sleep(3)
+        keep_up(f"{nodes[1].name} is cut off", seconds=5)
         command(nodes[1], "chaos", "heal")
         await_health(nodes)
-    keep_up(f"{nodes[1].name} is reachable again")
+    recover(f"{nodes[1].name} is reachable again")
     with away:
         spare.start()
         wait_until("the new node is ready", spare.is_ready, TIMEOUT)
         command(nodes[0], "topology", "--wait")
         nodes.append(spare)
-    keep_up(f"{spare.name} has joined")
+    recover(f"{spare.name} has joined")
     with away:
         command(nodes[0], "leave", nodes[1].name)
         gone = nodes.pop(1)
-    keep_up(f"{gone.name} has left")
+    recover(f"{gone.name} has left")
 
 
 def faults(rate):
@@ -287,7 +312,7 @@ def faults(rate):
             stack.callback(thread.stopping.set)
         wait_until("the load is running", lambda: writer.count > rate)
         grep = stack.enter_context(Command("grep", nodes, "grep", "needle", "--follow"))
-        inject_faults(nodes, spare, writer, absent.lock)
+        inject_faults(nodes, spare, writer, [roaming, absent], [watch, grep])
         writer.stop()
         stored = catch_up_existing(nodes[0])
         stored.check_equal("a feed of the existing keys", writer.model)
