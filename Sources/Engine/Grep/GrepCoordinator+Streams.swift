@@ -188,7 +188,9 @@ extension GrepCoordinator {
         _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard let stream = streams[id] else { return }
+        // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
         if stream.pendingRequest == nil, stream.confirming == nil,
+            stream.session != RequestID.feedSession,
             stream.lastUse + context.timeouts.idleStream <= context.now.instant
         {
             return closeStream(id, &context)

@@ -74,6 +74,11 @@ final class FeedCluster {
         run()
     }
 
+    /// Returns the coordinator's state for a reader.
+    func stream(of reader: Reader) -> ChangeStream? {
+        nodes[reader.node].node.feeds.recipient(of: reader.batches.last?.stream ?? 0)
+    }
+
     /// Closes a reader's connection, and returns its last cursor.
     @discardableResult
     func close(_ reader: Reader) -> String {
@@ -113,9 +118,9 @@ final class FeedCluster {
         setLinks(of: index) { .linkDown($0) }
     }
 
-    func reconnect(_ index: Int) {
+    func reconnect(_ index: Int, protocolVersion: UInt16 = ProtocolVersion.supported.upperBound) {
         cluster.isolated.remove(index)
-        setLinks(of: index) { .linkUp($0, protocolVersion: ProtocolVersion.supported.upperBound) }
+        setLinks(of: index) { .linkUp($0, protocolVersion: protocolVersion) }
     }
 
     /// Discards a node's journal and keeps its records, as a restart with a data directory does.

@@ -82,6 +82,40 @@ struct FeedFaultTests {
         #expect(first.lines == ["set a"] && feed.open(.cursor(cursor), at: 2).lines.isEmpty)
     }
 
+    @Test(
+        "a node that is cut off does not take a resumed reader back to an older version (rule F3)",
+        arguments: [false, true])
+    func cutOffCoordinator(knowsIt: Bool) {
+        let feed = FeedCluster()
+        let first = feed.open()
+        if knowsIt { feed.disconnect(2) } else { feed.cluster.isolated = [2] }
+        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        feed.store("a", "1", older, on: [2])
+        feed.store("b", "1", older, on: [2])
+        feed.store("a", "2", newer, on: [0, 1])
+        feed.run(for: .milliseconds(700))
+        let resumed = feed.open(.cursor(feed.close(first)), at: 2)
+        feed.run(for: .seconds(3))
+        #expect(first.lines == ["set a"] && resumed.lines.isEmpty)
+        #expect(resumed.batches.contains { $0.isCaughtUp && $0.missingPartitions > 0 })
+        feed.disconnect(2)
+        feed.reconnect(2)
+        feed.run(for: .seconds(1))
+        #expect(resumed.lines == ["set b"] && resumed.batches.last?.missingPartitions == 0)
+    }
+
+    @Test("a member that returns with an older release is not asked for its journal")
+    func downgradedMember() {
+        let feed = FeedCluster()
+        let reader = feed.open()
+        feed.disconnect(2)
+        feed.reconnect(2, protocolVersion: 7)
+        feed.set("a", "v")
+        feed.run(for: .milliseconds(200))
+        #expect(feed.nodes[2].samples["journal_subscriptions"] == "0")
+        #expect(reader.lines == ["set a"] && reader.isCaughtUp)
+    }
+
     @Test("a gap waits while a cut-off owner may be a witness")
     func cutOffWitness() {
         let feed = FeedCluster(owners: [1, 2])

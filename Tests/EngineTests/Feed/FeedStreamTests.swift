@@ -104,6 +104,60 @@ struct FeedStreamTests {
         #expect(reader.events.count == 12 && reader.batches.allSatisfy { $0.events.count <= 3 })
     }
 
+    @Test("a stream that is not read holds few values, even if they are larger than expected")
+    func heldValues() throws {
+        let feed = FeedCluster()
+        let cursor = feed.close(feed.open())
+        for index in 0..<30 { feed.set("small\(index)", "v") }
+        for index in 0..<20 { feed.set("large\(index)", String(repeating: "v", count: 3000)) }
+        let reader = feed.open(.cursor(cursor), isPolling: false) {
+            ($0.includesValues, $0.maxBatchBytes) = (true, 2500)
+        }
+        #expect(try #require(feed.stream(of: reader)).reads.heldBytes <= 6000)
+        reader.isPolling = true
+        feed.poll(reader)
+        #expect(reader.lines.count == 50 && reader.lines.allSatisfy { $0.hasSuffix("v") })
+    }
+
+    @Test("a slow reader of the existing keys keeps its grep, which ends with the stream")
+    func slowListing() {
+        let feed = FeedCluster {
+            ($0.timeouts.idleStream, $0.limits.searchBatchSize) = (.milliseconds(500), 4)
+        }
+        for index in 0..<40 { feed.set("k\(index)", "v") }
+        let reader = feed.open(.existing, isPolling: false) { $0.maxBatchEvents = 1 }
+        for _ in 0..<3 {
+            feed.run(for: .milliseconds(400))
+            feed.poll(reader)
+        }
+        let greps = feed.nodes[0].node.greps.streams.values.count { $0.confirming == nil }
+        #expect(reader.events.count == 3 && greps == 1)
+        feed.close(reader)
+        #expect(!feed.nodes.contains { $0.hasOpenGreps })
+    }
+
+    @Test("a forged cursor with extreme fields harms no node", arguments: [Int64.min, 0, .max])
+    func forgedCursor(extreme: Int64) throws {
+        let feed = FeedCluster()
+        let cluster = try #require(feed.nodes[0].topology).clusterID
+        let (time, bits) = (WallTime(milliseconds: extreme), UInt64(bitPattern: extreme))
+        let healthy = feed.open()
+        var cursor = try FeedCursor(healthy.cursor, cluster: cluster)
+        (cursor.start, cursor.frontier) = (time, time)
+        for index in cursor.sources.indices {
+            cursor.sources[index].since = time
+            cursor.sources[index].position.offset = bits
+        }
+        let readers = [nil, GrepQuery("v")].map { grep in
+            feed.open(.cursor(cursor.encoded(cluster: cluster))) { $0.grep = grep }
+        }
+        feed.set("a", "v")
+        feed.run(for: .milliseconds(200))
+        #expect(healthy.lines == ["set a"] && readers.allSatisfy { $0.isCaughtUp })
+        cursor.epoch = .max
+        #expect(feed.open(.cursor(cursor.encoded(cluster: cluster))).failure?.code == .notReady)
+    }
+
     @Test("a query or cursor that has no meaning is refused")
     func refusals() {
         let feed = FeedCluster { $0.limits.maxChangeStreams = 1 }

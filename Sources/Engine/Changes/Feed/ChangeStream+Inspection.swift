@@ -68,6 +68,7 @@ extension ChangeStream {
         for query in round.outstanding {
             if let index = index(of: query.owner) { sources[index].hasMissedInspection = true }
         }
+        guard !postpone(round, in: topology, &context) else { return }
         let rule = InspectionRule(start: start, countsExpiry: countsExpiry, now: context.now.wall)
         for (candidate, replies) in zip(round.candidates, round.replies) {
             let intersection = topology.quorumIntersection(of: Partition(of: candidate.key))
@@ -80,5 +81,24 @@ extension ChangeStream {
             case .drop, .superseded: candidate.stage = .dropped
             }
         }
+    }
+
+    /// Rewinds the sources of the candidates about which too few owners have replied, if this node
+    /// is cut off from the majority. The reader may have received later versions from the majority.
+    /// Returns false if the round can be decided.
+    private func postpone(
+        _ round: FeedInspection, in topology: Topology, _ context: inout NodeContext
+    ) -> Bool {
+        let responsive = sources.count { source in
+            source.availability(context) == .readable && !source.hasMissedInspection
+        }
+        guard responsive <= topology.members.count / 2 else { return false }
+        var nodes: Set<NodeID> = []
+        for (candidate, replies) in zip(round.candidates, round.replies)
+        where replies.count + 1 < topology.quorumIntersection(of: Partition(of: candidate.key)) {
+            if let source = candidate.source { nodes.insert(source) }
+        }
+        for node in nodes.sorted() { rewind(node, &context) }
+        return !nodes.isEmpty
     }
 }

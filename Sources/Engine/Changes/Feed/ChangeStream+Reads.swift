@@ -48,6 +48,11 @@ extension ChangeStream {
                 expiry: record.expiry)
             reads.sizeEstimate = max(record.value.count, reads.sizeEstimate / 2, 1)
             guard query.includesValues, !record.contentType.isCollection else { return }
+            // Values can be far larger than estimated. Those without room are read again later.
+            guard reads.heldBytes < query.maxBatchBytes || candidate === window.first else {
+                candidate.stage = .needsRead
+                return
+            }
             candidate.value = record.value
             reads.heldBytes += record.value.count
             return

@@ -159,13 +159,14 @@ extension ChangeStream {
         return frontier.advance(by: journals, intersection: topology.quorumIntersection(of:))
     }
 
-    /// Whether an owner of the partition has been silent for only a short time.
+    /// Whether a current or former owner of the partition has been silent for only a short time.
     private func awaitsWitness(
         of partition: Partition, in topology: Topology, _ context: borrowing NodeContext
     ) -> Bool {
         sources.contains { source in
             source.availability(context) == .unavailable
-                && topology.isOwner(source.node, of: partition)
+                && (topology.isOwner(source.node, of: partition)
+                    || source.journal?.coverage[partition] != nil)
                 && context.timeSinceLastFrame(from: source.node) < Self.witnessPatience
         }
     }

@@ -38,7 +38,7 @@ extension ChangeStream {
     /// Discards the unread items of a source, which are requested again after a delay.
     func rewind(_ node: NodeID, _ context: inout NodeContext) {
         guard let index = index(of: node) else { return }
-        sources[index].unsubscribe(retryingAfter: context.timeouts.retry, &context)
+        sources[index].fail(retryingAfter: context.timeouts.retry, &context)
         queue.removeAll(from: node)
         reopenWindow()
     }

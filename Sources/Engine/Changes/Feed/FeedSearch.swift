@@ -52,8 +52,6 @@ struct FeedSearch {
     {
         (isWaiting, stream) = (false, nil)
         if case .failure(let failure) = response {
-            // A grep is closed if the reader takes too long for one batch.
-            if failure.code == .unknownStream { return nil }
             let retries = failure.code == .overloaded && retry(within: timeouts.grep, now: now)
             return retries ? nil : .failed(failure)
         }

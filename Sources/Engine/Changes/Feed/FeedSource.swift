@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTransport
 
 /// One stream's subscription to the journal of one node, and the reader's progress in it.
 struct FeedSource {
@@ -6,7 +7,7 @@ struct FeedSource {
         /// The node is reachable, and its first batch is expected.
         case pending
         case readable
-        /// The node is unreachable, is late or has refused the subscription.
+        /// The node is unreachable, is late, has refused the subscription or was rewound.
         case unavailable
     }
 
@@ -29,7 +30,7 @@ struct FeedSource {
     /// When the outstanding credit was sent; nil if there is none.
     private var awaitedSince: Instant?
     private var retryAt = Instant.start
-    /// Whether a subscription has timed out or was refused since the last batch.
+    /// Whether a subscription has timed out, was refused or was rewound since the last batch.
     private var hasFailed = false
     /// Whether an inspection has timed out since the last batch.
     var hasMissedInspection = false
@@ -52,6 +53,10 @@ struct FeedSource {
     ) {
         guard awaitedSince == nil, retryAt <= context.now.instant, context.isReachable(node) else {
             return
+        }
+        // A member may have been restarted with an older release since the stream was opened.
+        guard subscription != nil || context.hasJournal(node) else {
+            return fail(retryingAfter: Self.patience, &context)
         }
         awaitedSince = context.now.instant
         if let subscription {
@@ -84,14 +89,14 @@ struct FeedSource {
 
     /// Ends the subscription, and makes the source unavailable until its next batch.
     mutating func fail(retryingAfter delay: Duration, _ context: inout NodeContext) {
-        hasFailed = true
-        unsubscribe(retryingAfter: delay, &context)
+        unsubscribe(&context)
+        (hasFailed, retryAt) = (true, context.now.instant + delay)
     }
 
     /// Ends the subscription. The next one begins after the items that the reader has passed.
-    mutating func unsubscribe(retryingAfter delay: Duration = .zero, _ context: inout NodeContext) {
+    mutating func unsubscribe(_ context: inout NodeContext) {
         if let subscription { _ = context.send(JournalCancelMessage(), subscription, to: node) }
-        (subscription, awaitedSince, retryAt) = (nil, nil, context.now.instant + delay)
+        (subscription, awaitedSince, retryAt) = (nil, nil, .start)
     }
 
     /// Forgets the subscription, which the node closes when the link breaks.
@@ -147,5 +152,11 @@ extension FeedSource {
         pass(to: batch.reached.offset, at: batch.reachedTime)
         hasReachedHead = batch.isAtHead
         if batch.isAtHead, batch.isInSync { journal?.syncedThrough = batch.reachedTime }
+    }
+}
+
+extension NodeContext {
+    fileprivate func hasJournal(_ node: NodeID) -> Bool {
+        node == id || peers[node]?.protocolVersion ?? 0 >= ProtocolVersion.rebalancing
     }
 }
