@@ -91,10 +91,4 @@ package final class OpenSpan {
         if omitted > 0 { set("grepvine.omitted_spans", omitted) }
         recorder.finish(self)
     }
-
-    /// Ends the span without recording it. It must have no children.
-    package func discard() {
-        isOpen = false
-        recorder.forget(self)
-    }
 }

@@ -114,7 +114,7 @@ package final class SpanRecorder {
         }
     }
 
-    func forget(_ span: OpenSpan) {
+    private func forget(_ span: OpenSpan) {
         open[span.record.context.span] = nil
         switch span.role {
         case .none: break

@@ -8,7 +8,7 @@ struct PrefixedCommand {
     /// The encoded command, until it is moved to the input.
     var encoded: [UInt8]?
     /// Whether the next command already has the database prefix.
-    private var isNext = false
+    private(set) var isNext = false
 
     /// Schedules a copy of the command with the database prefix before its keys. Returns false if
     /// the command can run as it is, because it has no keys or already has the prefix.

@@ -183,7 +183,7 @@ package final class RedisConnection {
                         position + 1 < batch.count
                         ? batch[position + 1].hash == parsed.hash : !parsedBatch.isExhausted
                 }
-                let isTraced = node.isSampleDue() && beginSpan(of: parsed, node: &node)
+                let isTraced = node.advanceSampleCountdown() && beginSpan(of: parsed, node: &node)
                 execute(parsed, node: &node, output: &output)
                 if isTraced { leaveSpan(node: &node) }
                 if pendingCommand != nil {
@@ -198,6 +198,8 @@ package final class RedisConnection {
             batch.removeAll(keepingCapacity: true)
             if let command = prefixedCommand.encoded {
                 prefixedCommand.encoded = nil
+                // The command counts towards sampling when it is executed with its prefix.
+                node.context.sampler.countdown &+= 1
                 decoder.reset()
                 input.consume(consumed)
                 input.prepend(command)

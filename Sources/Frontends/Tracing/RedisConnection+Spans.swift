@@ -8,6 +8,7 @@ extension RedisConnection {
     /// command is not traced after all.
     @inline(never)
     func beginSpan(of parsed: ParsedCommand, node: inout Node) -> Bool {
+        guard !needsDatabasePrefix(parsed), node.context.selectSample() else { return false }
         // A command that is queued for EXEC belongs to the span of EXEC.
         guard caller.isAuthenticated, let spec = RESPCommandSpec.named(decoder[parsed.command, 0]),
             state.multiState == nil || spec.traits.contains(.notQueued)
@@ -24,16 +25,21 @@ extension RedisConnection {
         return true
     }
 
+    /// Returns whether the command will be rewritten for its database, and then parsed again.
+    private func needsDatabasePrefix(_ parsed: ParsedCommand) -> Bool {
+        guard state.multiState?.database ?? state.database > 0, !prefixedCommand.isNext,
+            let spec = RESPCommandSpec.named(decoder[parsed.command, 0]),
+            spec.accepts(arguments: parsed.command.count)
+        else { return false }
+        let arguments = decoder.arguments(of: parsed.command).map { Array($0) }
+        return !spec.prefixedPositions(in: arguments).isEmpty
+    }
+
     /// Leaves the span of the command that has just been executed.
     @inline(never)
     func leaveSpan(node: inout Node) {
         node.context.enter(nil)
-        if prefixedCommand.encoded != nil {
-            // The command is executed again with the prefix of its database.
-            tracedCommands.popLast()?.discard()
-        } else if isBlocked {
-            tracedCommands.last?.isLogged = false
-        }
+        if isBlocked { tracedCommands.last?.isLogged = false }
         finishSubmission()
     }
 

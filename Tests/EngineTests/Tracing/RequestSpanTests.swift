@@ -92,6 +92,18 @@ struct RequestSpanTests {
         #expect(text.contains("grepvine_traces_limited_total{source=\"sampled\"} 7\n"))
     }
 
+    @Test("a command in another database counts once as a trace and towards the rate limit")
+    func otherDatabase() {
+        let test = TracedCluster { $0.tracing.maxTracesPerSecond = 4 }
+        let writes = Array(repeating: ["SET", "k", "v"], count: 5)
+        _ = test.cluster.call([["SELECT", "1"], ["PING"]] + writes)
+        let roots = test.takeSpans().filter { $0.value.parentSpanID == nil }
+        #expect(roots.map(\.value.name).sorted() == ["PING", "SELECT", "SET", "SET"])
+        let text = PrometheusRenderer.text(test.nodes[0].node)
+        #expect(text.contains("grepvine_traces_total{source=\"sampled\"} 4\n"))
+        #expect(text.contains("grepvine_traces_limited_total{source=\"sampled\"} 3\n"))
+    }
+
     @Test("an error reply fails the span of its own command only")
     func errors() {
         let test = TracedCluster()
