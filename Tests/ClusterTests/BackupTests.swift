@@ -64,6 +64,10 @@ extension ClusterTests {
                     atPath: cluster.directory.path + "/backups", withIntermediateDirectories: true)
                 let created = try await Self.tool(cluster, "backup", "create", directory)
                 try #require(created.code == 0, "\(created.output)")
+                for path in [directory, directory + "/records"] {
+                    let attributes = try FileManager.default.attributesOfItem(atPath: path)
+                    #expect((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o700)
+                }
                 let again = try await Self.tool(cluster, "backup", "create", directory)
                 #expect(again.code == 2 && again.output.contains("is not empty"))
                 let verified = try await Self.tool(cluster, "backup", "verify", directory)

@@ -95,12 +95,14 @@ struct StateFileTests {
         }
     }
 
-    @Test("only the owner can read the state, which holds the hashes of passwords")
+    @Test("only the owner can read the directory, and the state with its hashes of passwords")
     func permissions() throws {
         try Self.withDirectory { directory in
             try StateFile(directory: directory, fsync: .off).write(Self.state)
             let attributes = try FileManager.default.attributesOfItem(atPath: directory + "/state")
             #expect((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o600)
+            let folder = try FileManager.default.attributesOfItem(atPath: directory)
+            #expect((folder[.posixPermissions] as? NSNumber)?.intValue == 0o700)
         }
     }
 

@@ -23,7 +23,7 @@ package struct BackupWriter {
     /// Creates `directory`, or uses an existing one if it is empty.
     package init(_ directory: String) throws(DataDirectoryError) {
         self.directory = directory
-        if mkdir(directory, 0o755) != 0 {
+        if mkdir(directory, 0o700) != 0 {
             guard errno == EEXIST else { throw DataDirectoryError.system("create", directory) }
             guard try DurableFile.names(in: directory).isEmpty else {
                 throw DataDirectoryError(
@@ -31,7 +31,7 @@ package struct BackupWriter {
                         + " files of the unfinished backup")
             }
         }
-        guard mkdir(directory + "/records", 0o755) == 0 else {
+        guard mkdir(directory + "/records", 0o700) == 0 else {
             throw DataDirectoryError.system("create", directory + "/records")
         }
     }

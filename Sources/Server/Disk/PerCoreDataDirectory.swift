@@ -52,7 +52,7 @@ package enum PerCoreDataDirectory {
 
     /// Creates the parent directory of the per-core directories.
     package static func create(_ directory: String) throws(DataDirectoryError) {
-        guard mkdir(directory, 0o755) == 0 || errno == EEXIST else {
+        guard mkdir(directory, 0o700) == 0 || errno == EEXIST else {
             throw DataDirectoryError.system("create", directory)
         }
     }

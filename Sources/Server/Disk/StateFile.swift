@@ -49,7 +49,7 @@ final class StateFile {
     init(directory: String, fsync: FsyncPolicy) throws(DataDirectoryError) {
         self.directory = directory
         self.fsync = fsync
-        if mkdir(directory, 0o755) != 0, errno != EEXIST {
+        if mkdir(directory, 0o700) != 0, errno != EEXIST {
             throw DataDirectoryError.system("create", directory)
         }
         lock = open("\(directory)/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)

@@ -57,7 +57,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         self.owner = owner
         self.policy = policy
         newFiles = NewFileList(directory: self.directory)
-        if mkdir(self.directory, 0o755) != 0, errno != EEXIST {
+        if mkdir(self.directory, 0o700) != 0, errno != EEXIST {
             throw DataDirectoryError.system("create", self.directory)
         }
         reserve = DiskReserve(directory: self.directory)
