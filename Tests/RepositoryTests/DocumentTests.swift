@@ -155,7 +155,7 @@ struct DocumentTests {
     @Test("each roadmap row has a valid status, an acceptance criterion and a reason")
     func roadmapIsComplete() throws {
         let rows = try Self.page("ROADMAP.md").rows
-        let legend = ["works", "in progress", "planned", "not planned"]
+        let legend = ["works", "goal missed", "in progress", "not planned"]
         let listed = rows.filter { $0.cells.count == 2 && legend.contains($0.cells[0]) }
         #expect(listed.map { $0.cells[0] } == legend)
         let capabilities = rows.filter { row in
@@ -166,6 +166,11 @@ struct DocumentTests {
             !legend.contains($0.cells[2]) || $0.cells.contains("")
         }
         #expect(wrong.map(\.cells) == [])
+        let unproven = capabilities.filter { row in
+            row.cells[2] != "not planned"
+                && !["Tests/", "`make ", "`grepvine "].contains { row.cells[3].contains($0) }
+        }
+        #expect(unproven.map(\.cells) == [], "a row names the test or command that shows it")
         let names = capabilities.map { $0.cells[0] }
         #expect(Set(names).count == names.count, "capabilities are unique")
     }
