@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineScan
 import GrepvineStorage
 import GrepvineTransport
 
