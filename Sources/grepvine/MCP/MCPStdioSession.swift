@@ -10,8 +10,16 @@ final class MCPStdioSession: Sendable {
     let output: BufferedOutput
     private let server: MCPServer
     private let client: Client
-    /// The running calls, by the ID of their request.
-    private let calls = Mutex<[JSONValue: Task<Void, Never>]>([:])
+    private let calls = Mutex(Calls())
+
+    private struct Calls {
+        /// The tasks by serial number. A task stays until its reply has been written.
+        var tasks: [Int: Task<Void, Never>] = [:]
+        /// The serial numbers of the running calls, by the ID of their request. A call leaves
+        /// before its reply is written, so that the client may send the next one at once.
+        var running: [JSONValue: Int] = [:]
+        var started = 0
+    }
 
     static let maxCalls = 64
 
@@ -24,7 +32,9 @@ final class MCPStdioSession: Sendable {
         switch server.receive(message) {
         case .reply(let reply): send(reply)
         case .call(let call): start(call).map(send)
-        case .cancel(let id): calls.withLock { $0[id] }?.cancel()
+        case .cancel(let id):
+            let task = calls.withLock { calls in calls.running[id].flatMap { calls.tasks[$0] } }
+            task?.cancel()
         case .ignore: break
         }
     }
@@ -38,7 +48,7 @@ final class MCPStdioSession: Sendable {
     /// Waits for the running calls, and cancels those that take longer than `grace`. Returns false
     /// if there were any such.
     func finish(within grace: Duration) async -> Bool {
-        let running = calls.withLock { Array($0.values) }
+        let running = calls.withLock { Array($0.tasks.values) }
         let timer = Task {
             try await Task.sleep(for: grace)
             for task in running { task.cancel() }
@@ -51,17 +61,22 @@ final class MCPStdioSession: Sendable {
     /// Starts a call, or returns the reply that refuses it.
     private func start(_ call: MCPCall) -> MCPReply? {
         calls.withLock { calls in
-            guard calls[call.id] == nil else {
+            guard calls.running[call.id] == nil else {
                 return .refusal(of: call.id, "a call with this id is still running")
             }
-            guard calls.count < Self.maxCalls else {
+            guard calls.running.count < Self.maxCalls else {
                 var call = call
                 let text = "\(Self.maxCalls) calls are running; nothing was executed"
                 return call.fail(Failure(.overloaded, text))
             }
-            calls[call.id] = Task {
-                if let reply = await self.run(call) { self.send(reply) }
-                self.calls.withLock { $0[call.id] = nil }
+            calls.started += 1
+            let number = calls.started
+            calls.running[call.id] = number
+            calls.tasks[number] = Task {
+                let reply = await self.run(call)
+                self.calls.withLock { $0.running[call.id] = nil }
+                if let reply { self.send(reply) }
+                self.calls.withLock { $0.tasks[number] = nil }
             }
             return nil
         }
