@@ -95,6 +95,14 @@ struct MCPProtocolTests {
         }
     }
 
+    @Test(
+        "a request whose JSON is refused gets an error with its ID",
+        arguments: [#""\ud83d""#, "1e999", #"{"id":1,"id":2}"#, #"[{"id":1},["\udc00"]]"#])
+    func refusedContent(value: String) throws {
+        let (_, reply) = try post(#"{"method":"ping","params":{"a":\#(value)},"id":7}"#)
+        #expect(reply["id"] == .number(7) && reply["error"]?["code"] == .number(-32700))
+    }
+
     @Test("notifications get 202, and web pages, other types and other methods are refused")
     func statuses() {
         let note = #"{"jsonrpc":"2.0","method":"notifications/initialized"}"#

@@ -14,6 +14,7 @@ struct MCPMessage {
     init?(_ bytes: [UInt8], id: inout JSONValue) throws(MCPError) {
         let message: JSONValue
         do { message = try JSONValue(decoding: bytes) } catch {
+            id = (try? Self.id(ofRefused: bytes)) ?? .null
             throw MCPError(.parse, error.description)
         }
         guard case .object(let members) = message else {
@@ -42,7 +43,7 @@ struct MCPMessage {
     var revision: JSONValue? { parameters["_meta"]?[Self.metaPrefix + "protocolVersion"] }
 
     /// Throws unless the revision is supported and the headers agree with the body. A proxy may
-    /// route or authorise by the headers, so a request must not do anything else than they say.
+    /// route or authorise by the headers, so a request must do exactly what they say.
     func checkRevision(headers: [HTTPHeader]?) throws(MCPError) {
         guard let revision else {
             guard let headers else { return }
@@ -91,12 +92,37 @@ struct MCPMessage {
         return error
     }
 
+    /// Returns the ID of a request that is JSON, but has content that the decoder refuses, such as
+    /// an unpaired surrogate. A client cannot match an error without the ID to its request.
+    private static func id(ofRefused bytes: [UInt8]) throws(JSONError) -> JSONValue? {
+        var json = JSONTokenizer(bytes, maxDepth: 256, options: .loneSurrogates)
+        guard try json.nextValue() == .object else { return nil }
+        while try json.nextMember() {
+            let isID = json.string.elementsEqual("id".utf8)
+            let token = try json.skipValue()
+            guard isID, token == .string || token == .number else { continue }
+            let id = try JSONValue(decoding: bytes[json.range])
+            return isValid(id: id) ? id : nil
+        }
+        return nil
+    }
+
     /// Returns whether an ID survives decoding and encoding unchanged.
     private static func isValid(id: JSONValue) -> Bool {
         if case .number(let number) = id {
             return number == number.rounded() && abs(number) < 0x1p53
         }
         return id.string != nil
+    }
+}
+
+extension JSONTokenizer {
+    /// Moves past a value, and returns its first token.
+    fileprivate mutating func skipValue() throws(JSONError) -> Token {
+        let token = try nextValue()
+        if token == .object { while try nextMember() { _ = try skipValue() } }
+        if token == .array { while try nextElement() { _ = try skipValue() } }
+        return token
     }
 }
 
