@@ -65,6 +65,15 @@ struct MCPFailureTests {
         #expect(before.text.hasSuffix("nothing was written"))
     }
 
+    @Test("an edit whose result exceeds the limit on values fails as a write does")
+    func tooLarge() throws {
+        let http = TestHTTPClient(TestNode { $0.allowsMCPWrites = true })
+        try http.tool("write", #""key":"k","content":"\#(String(repeating: "a", count: 3000))""#)
+        let edit = #""key":"k","old_text":"a","replace_all":true,"new_text":"#
+        let result = try http.tool("edit", edit + #""\#(String(repeating: "b", count: 2800))""#)
+        #expect(result.text.hasPrefix("too-large: the value would have 8400000 bytes"))
+    }
+
     @Test("an edit that always loses gives up")
     func contention() throws {
         let attempts = (0..<MCPWrite.maxAttempts).flatMap { _ in

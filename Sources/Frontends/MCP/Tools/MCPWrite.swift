@@ -172,17 +172,23 @@ enum WriteOutcome {
                 self = .applied(version, existed: true)
                 return
             }
-            // Protocol version 7 does not know the precondition.
-            let failure =
-                text == "ERR syntax error"
-                ? Failure(.notEnabled, "conditional writes work once all members are upgraded")
-                : Failure(.badRequest, text)
-            self = .failed(failure.with(.notApplied))
+            self = .failed(Self.failure(ofCommand: text).with(.notApplied))
         default:
             var failure = Failure(unexpected: response)
             failure = failure.with(failure.outcome)
             if !failure.isDefinite { failure.message += ", so read the key before trying again" }
             self = .failed(failure)
         }
+    }
+
+    /// Returns the failure for the Redis error of a command.
+    private static func failure(ofCommand text: String) -> Failure {
+        // Protocol version 7 does not know the precondition.
+        guard text != "ERR syntax error" else {
+            return Failure(.notEnabled, "conditional writes work once all members are upgraded")
+        }
+        let isTooLarge = text.split(separator: " ").contains("(max-value-size);")
+        let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
+        return Failure(isTooLarge ? .tooLarge : .badRequest, message)
     }
 }

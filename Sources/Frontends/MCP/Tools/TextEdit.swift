@@ -25,7 +25,8 @@ struct TextEdit {
         var count = 0
         forEachOccurrence(in: value) { _ in count += 1 }
         guard count > 0 else {
-            throw Failure(Failure.Code(rawValue: "no-match"), "the document has no old_text")
+            throw Failure(
+                Failure.Code(rawValue: "no-match"), "old_text does not occur in the document")
         }
         guard count == 1 || replacesAll else {
             throw Failure(
