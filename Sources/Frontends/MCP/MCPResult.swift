@@ -43,7 +43,8 @@ struct MCPCoverage {
         "missing": .integer.described(
             "The number of partitions, out of \(Partition.count), whose data may be missing."),
         "reasons": .array(of: .string).described("The reasons why data is missing."),
-        "cursor": .string.orNull.described("The argument with which the next call continues."),
+        "cursor": OpenAPISchema.any.with("type", .array([.text("string"), .text("null")]))
+            .described("The argument with which the next call continues."),
     ]
 
     private var isComplete: Bool { missing == 0 && reasons.isEmpty && !hasMore }

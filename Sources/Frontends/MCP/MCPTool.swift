@@ -8,8 +8,8 @@ struct MCPTool: Sendable {
     let description: String
     let isReadOnly: Bool
     let parameters: [MCPParameter]
-    /// The schema of the structured result. It must name every member, because some clients drop
-    /// the others.
+    /// The schema of the structured result. An object in it must name all of its members or none,
+    /// because some clients drop the others.
     let output: OpenAPISchema
     let makeRun: @Sendable (MCPArguments) throws(Failure) -> any MCPToolRun
 

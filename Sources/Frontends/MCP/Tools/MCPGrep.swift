@@ -27,16 +27,15 @@ extension MCPTool {
                 "The maximum number of matching lines, or else of documents. Default: 100."),
             .cursor,
         ],
-        output: .covered([
-            "documents": .array(
-                of: .object(
-                    ["key": .string, "version": .string],
-                    optional: ["count": .integer, "lines": .array(of: grepLine)]))
-        ]), makeRun: { arguments throws(Failure) in try MCPGrep(arguments) })
+        output: .covered(["documents": .array(of: grepDocument)]),
+        makeRun: { arguments throws(Failure) in try MCPGrep(arguments) })
 
-    private static let grepLine = OpenAPISchema.object([
-        "line": .integer, "text": .string, "match": .boolean, "truncated": .boolean,
-    ])
+    /// The schema of a hit. It names the members only in its description, because the official
+    /// Python client takes longer to validate them than the cluster takes to search.
+    private static let grepDocument = OpenAPISchema.any.with("type", .text("object")).described(
+        "A document: key and version. The output counts adds count. The output lines adds lines,"
+            + " a list of objects with line (the number), text, match (false for context) and"
+            + " truncated.")
 }
 
 /// One page of a grep at QUORUM. If the hits exceed the size of a result, the grep is cancelled and
