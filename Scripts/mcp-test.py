@@ -112,27 +112,55 @@ async def check_tools(transport, nodes):
         check(holds, f"{transport}: {tool} has the expected result", result)
 
 
-async def check_edits(transport, nodes):
-    """Clients on three nodes insert lines before one marker, all at once."""
-    key, count = f"edits/{transport}", 50
+async def check_edits(transport, nodes, victim=None):
+    """Three clients insert lines into the same documents at once, through different nodes.
 
-    async def insert(index):
-        async with connect(transport, nodes[index]) as call:
-            await ready.wait()
-            return [
-                await call("edit", key=key, old_text="END", new_text=f"{index}.{n}\nEND")
-                for n in range(count)]
+    With several documents, the victim is the proposer of some. It dies a third of the way through.
+    """
+    count, results = 30, {}
+    documents = [f"edits/{transport}/{bool(victim)}/{number}" for number in range(8)]
+    # An HTTP client cannot continue at another node.
+    entries = [node for node in nodes * 2 if transport == "stdio" or node is not victim][:3]
 
-    ready = asyncio.Barrier(3)
-    async with connect(transport, nodes[0]) as call:
-        await call("write", key=key, content="END")
-        results = sum(await asyncio.gather(*map(insert, range(3))), [])
-        lines = (await call("read", key=key))["content"].split()[:-1]
-    writers = [line[0] for line in lines]
-    switches = sum(a != b for a, b in zip(writers, writers[1:]))
-    check(len(lines) == len(set(lines)) == 3 * count and switches > 2,
-          f"{transport}: {3 * count} concurrent edits apply once ({switches} changes of writer)",
-          [lines, [result for result in results if result["error"]]])
+    async def insert(call, writer, key):
+        for number in range(count):
+            line = f"{writer}.{number}"
+            result = await call("edit", key=key, old_text="END", new_text=f"{line}\nEND")
+            results[key, line] = result
+            if victim and len(results) == count * len(documents):
+                victim.kill()
+
+    async with contextlib.AsyncExitStack() as stack:
+        calls = [await stack.enter_async_context(connect(transport, node)) for node in entries]
+        for key in documents:
+            await calls[0]("write", key=key, content="END")
+        await asyncio.gather(*(
+            insert(call, writer, key) for writer, call in enumerate(calls) for key in documents))
+        stored = {key: (await calls[1]("read", key=key))["content"].split() for key in documents}
+
+    def allowed(result):
+        if not result["error"]:
+            return [1]
+        return [0, 1] if "may have been applied" in result["text"] else [0]
+
+    wrong = [
+        (key, line, stored[key].count(line), result) for (key, line), result in results.items()
+        if stored[key].count(line) not in allowed(result)]
+    failed = [result["text"] for result in results.values() if result["error"]]
+    switches = sum(a[0] != b[0] for lines in stored.values() for a, b in zip(lines, lines[1:]))
+    # Each document has three edits in flight when the victim dies.
+    check(not wrong and len(failed) <= (3 * len(documents) if victim else 0)
+          and switches > 3 * len(documents),
+          f"{transport}: none of {len(results)} concurrent edits is lost or applied twice"
+          + (f" although {victim.name} is killed ({len(failed)} failed)" if victim else ""),
+          [wrong[:5], failed[:5], switches])
+    if victim:
+        restart(victim)
+
+
+def restart(node):
+    node.start()
+    wait_until("the cluster is healthy", lambda: node.is_ready() and node.tool("status")[0] == 0)
 
 
 async def check_rounds(transport, nodes, victim):
@@ -156,8 +184,7 @@ async def check_rounds(transport, nodes, victim):
     killer.join()
     check(not missed, f"{transport}: {ROUNDS} writes are all found although {victim.name} is killed"
           f" ({repeated} writes repeated)", missed[:5])
-    victim.start()
-    wait_until("the cluster is healthy", lambda: nodes[2].tool("status")[0] == 0)
+    restart(victim)
 
 
 async def check_outage(transport, nodes):
@@ -180,7 +207,8 @@ async def check_fastmcp(nodes):
         async with fastmcp.Client(target) as client:
             data = (await client.call_tool("grep", {"pattern": "^END"})).data
         check(data.complete and data.missing == 0 and data.cursor is None
-              and data.documents[0].lines[0].text == "END", f"{name}: fastmcp decodes a grep", data)
+              and data.documents[0]["lines"][0]["text"] == "END",
+              f"{name}: fastmcp decodes a grep", data)
 
 
 async def check_token(transport, nodes, token):
@@ -245,6 +273,7 @@ def open_cluster():
         check_process(nodes[0])
         for transport in TRANSPORTS:
             asyncio.run(check_edits(transport, nodes))
+            asyncio.run(check_edits(transport, nodes, victim=nodes[0]))
         if RELEASE >= (2, 0):
             asyncio.run(check_fastmcp(nodes))
         # Over stdio, the node that dies is the one with which the writer was configured.
