@@ -39,6 +39,19 @@ struct MCPSessionTests {
         withExtendedLifetime(node) {}
     }
 
+    @Test("a client may reuse the ID of a call as soon as it has the reply")
+    func reusedID() async {
+        let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
+        let session = MCPStdioSession(MCPServer(allowsWrites: false), client, output: output)
+        let deadline = ContinuousClock.now + .seconds(60)
+        for _ in 0..<100 {
+            let count = output.written.count
+            session.receive(Self.call(1, "write"))
+            while output.written.count == count, .now < deadline { await Task.yield() }
+        }
+        #expect(replies.count { $0.contains("not-enabled") } == 100)
+    }
+
     @Test("waiting calls are bounded, delay no other message, and end without a reply if cancelled")
     func cancellation() async {
         // The calls of a client that is never started wait until their timeout.
