@@ -121,9 +121,7 @@ extension ChangeStream {
         guard availability != review.availability || review.due <= context.now.instant else {
             return
         }
-        (review.availability, review.due) = (
-            availability, context.now.instant + Self.reviewInterval
-        )
+        (review.availability, review.due) = (availability, nextReview(after: context.now.instant))
         var missing = partitionsWithoutQuorum(in: topology, context)
         let unwitnessed = advanceFrontier(in: topology, context)
         let wasTrimmed = sources.compactMap(\.progress).contains {
@@ -145,6 +143,14 @@ extension ChangeStream {
         review.earliest = frontier.earliest
         emit(
             .gap(GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: skipped)), &context)
+    }
+
+    /// Returns the time of the next periodic review. A review visits every partition, so the
+    /// streams are spread over the interval, and do not hold up the node together.
+    private func nextReview(after now: Instant) -> Instant {
+        let interval = Self.reviewInterval.wholeNanoseconds
+        let phase = now.nanoseconds + Int64(slot.index % 10) * (interval / 10)
+        return Instant(nanoseconds: now.nanoseconds + interval - phase % interval)
     }
 
     private func advanceFrontier(in topology: Topology, _ context: borrowing NodeContext)
