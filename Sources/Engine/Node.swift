@@ -189,7 +189,7 @@ package struct Node: ~Copyable {
         case .linkUp(let peer, let version): linkUp(peer, protocolVersion: version)
         case .linkDown(let peer): linkDown(peer)
         case .searched(let report): greps.onSearched(report, &context, &replica)
-        case .matched(let outcomes): journalService.record(outcomes, &context)
+        case .matched(let reports): journalService.record(reports, &context)
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
         case .credentials(let result): handle(result)
         case .sessionClosed(let session):

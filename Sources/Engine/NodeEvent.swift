@@ -20,7 +20,7 @@ package enum NodeEvent {
     /// A batch of results from the search thread.
     case searched(SearchResultBatch)
     /// Results of `NodeEffect.match`.
-    case matched([ChangeMatchOutcome])
+    case matched([ChangeMatchReport])
     /// The result of `NodeEffect.index`.
     case indexed(IndexBuildResult)
     /// The result of `NodeEffect.credentials`.

@@ -398,9 +398,9 @@ public final class GrepvineServer: @unchecked Sendable {
         var found: [SearchResultBatch] = []
         searchReports.drain(into: &found)
         for report in found { node.handle(.searched(report), at: now) }
-        var matched: [[ChangeMatchOutcome]] = []
-        matchThread.outcomes.drain(into: &matched)
-        for outcomes in matched { node.handle(.matched(outcomes), at: now) }
+        var matched: [[ChangeMatchReport]] = []
+        matchThread.reports.drain(into: &matched)
+        for reports in matched { node.handle(.matched(reports), at: now) }
         var built: [IndexBuildResult] = []
         indexReports.drain(into: &built)
         for report in built { node.handle(.indexed(report), at: now) }

@@ -88,9 +88,9 @@ final class TestNode {
         }
         let time = now.instant
         while matcher.hasWork {
-            var outcomes: [ChangeMatchOutcome] = []
-            matcher.advance(clock: { time }, exchange: { outcomes += $0 })
-            if !outcomes.isEmpty { node.handle(.matched(outcomes), at: now) }
+            var reports: [ChangeMatchReport] = []
+            matcher.advance(clock: { time }, exchange: { reports += $0 })
+            if !reports.isEmpty { node.handle(.matched(reports), at: now) }
         }
         while searches.hasWork {
             for report in searches.advance(clock: { time }) {

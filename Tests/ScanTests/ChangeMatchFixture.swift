@@ -12,6 +12,8 @@ final class ChangeMatchFixture {
     let stored = SearchFixture(segmentSize: 1 << 20)
     let matcher = ChangeMatcher()
     var clockStep = Duration.zero
+    /// The followers of each task, by its ID.
+    private var followers: [[UInt64]] = []
     private var now = Instant(nanoseconds: 0)
 
     static let time = TestNode.start + .seconds(5)
@@ -35,7 +37,7 @@ final class ChangeMatchFixture {
 
     /// Returns a task in which the position of each key is its index.
     func task(_ keys: [Key], for followers: Range<Int>, maxHits: Int = .max) -> ChangeMatchTask {
-        var task = ChangeMatchTask(id: 1, time: Self.time)
+        var task = ChangeMatchTask(id: UInt64(self.followers.count), time: Self.time)
         for (position, key) in keys.enumerated() {
             guard let record = stored.store.find(key) else { continue }
             task.add(record, position: UInt64(position), in: stored.store)
@@ -43,6 +45,7 @@ final class ChangeMatchFixture {
         task.followers = followers.map {
             ChangeMatchTask.Follower(id: UInt64($0), start: 0, maxHits: maxHits, maxBytes: .max)
         }
+        self.followers.append(task.followers.map(\.id))
         return task
     }
 
@@ -61,11 +64,19 @@ final class ChangeMatchFixture {
                     return now
                 },
                 exchange: {
-                    outcomes += $0
+                    outcomes += $0.flatMap(self.outcomes(in:))
                     poll(outcomes)
                 })
         }
         return outcomes
+    }
+
+    /// Returns the outcomes of a report, including the empty ones that it only implies.
+    private func outcomes(in report: ChangeMatchReport) -> [ChangeMatchOutcome] {
+        guard let pending = report.pending else { return report.outcomes }
+        let named = Set(pending + report.outcomes.map(\.follower))
+        let others = followers[Int(report.task)].filter { !named.contains($0) }
+        return report.outcomes + others.map { ChangeMatchOutcome(follower: $0) }
     }
 
     /// Returns the hits of an ordinary grep of the whole store.

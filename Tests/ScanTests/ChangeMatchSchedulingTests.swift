@@ -35,13 +35,13 @@ struct ChangeMatchSchedulingTests {
         #expect(searches(after: 0, of: keys, followers: 100) == 2)
     }
 
-    @Test("patterns without literals share an automaton, from which a frequent one is split off")
+    @Test("patterns without literals share automata, and a frequent one costs only its branch")
     func unions() {
         fixture.follow((1...7).map { GrepQuery("[a-h][0-9]{\($0)}[p-z]") })
         let keys = store((0..<1024).map { "entry \($0) of the log" })
         #expect(searches(after: 1, of: keys, followers: 7) == 0)
         fixture.matcher.submit(.follow(7, GrepQuery("[0-9] [a-z]")))
-        #expect(searches(after: 13, of: keys, followers: 8) == 2 * keys.count)
+        #expect(searches(after: 3, of: keys, followers: 8) == 4 * keys.count)
     }
 
     @Test("a literal that most documents contain is replaced by another of the pattern")
@@ -64,7 +64,7 @@ struct ChangeMatchSchedulingTests {
         fixture.matcher.submit(.unfollow(0))
         #expect(fixture.run(fixture.task(keys, for: 1..<2)).first?.hits.count == 1)
         fixture.matcher.submit(.unfollow(1))
-        #expect(fixture.run(fixture.task(keys, for: 1..<2)).first?.failure != nil)
+        #expect(fixture.run(fixture.task(keys, for: 1..<2)).first?.hits.count == 0)
         #expect(fixture.matcher.queryCount == 0)
     }
 
@@ -109,6 +109,15 @@ struct ChangeMatchSchedulingTests {
         #expect(outcomes.allSatisfy { $0.hits.count == ($0.follower == 0 ? 2 : 1) })
     }
 
+    @Test("a query whose jobs are slow twice in a row no longer precedes the others")
+    func demotion() {
+        fixture.follow([GrepQuery("common"), GrepQuery("needle")])
+        let keys = store(Array(repeating: "common", count: 10) + ["needle"])
+        fixture.clockStep = .microseconds(50)
+        let orders = (0..<3).map { _ in fixture.run(fixture.task(keys, for: 0..<2)) }
+        #expect(orders.map { $0.map(\.follower) } == [[0, 1], [0, 1], [1, 0]])
+    }
+
     @Test("a search that exceeds its time limit is reported, and the next document is searched")
     func timeout() {
         let keys = storeLargeDocument()
@@ -126,7 +135,7 @@ struct ChangeMatchSchedulingTests {
             polls += 1
             if polls == 3 { fixture.matcher.submit(.unfollow(0)) }
         }
-        #expect(outcomes.count == 1 && outcomes[0].failure != nil && polls < 10)
+        #expect(outcomes.count == 1 && outcomes[0].hits.isEmpty && polls < 10)
     }
 
     @Test("a hit that would not fit into a frame is reported instead")

@@ -84,8 +84,8 @@ struct ChangeMatchTests {
         fixture.follow(queries)
         let expected = try queries.map(fixture.grep)
         #expect(expected.count { !$0.isEmpty } > 35)
-        // The second round finds the shared automaton built, and has other followers.
-        for first in [0, 30] {
+        // Each round builds more of the shared automata, and the last has other followers.
+        for first in [0, 0, 0, 30] {
             for id in 0..<first { fixture.matcher.submit(.unfollow(UInt64(id))) }
             let outcomes = fixture.run(fixture.task(keys, for: first..<queries.count))
             #expect(outcomes.map { Int($0.follower) }.sorted() == Array(first..<queries.count))

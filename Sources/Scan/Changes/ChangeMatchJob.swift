@@ -5,7 +5,7 @@ import GrepvineStorage
 /// The search of one task's candidate documents for the followers of one query.
 final class ChangeMatchJob {
     let query: FollowedQuery
-    private let task: ChangeMatchTask
+    let task: ChangeMatchTask
     private var followers: [ChangeMatchTask.Follower] = []
     private(set) var outcomes: [ChangeMatchOutcome] = []
     /// The indexes of the documents that the shared pass did not rule out, ascending.
@@ -19,11 +19,18 @@ final class ChangeMatchJob {
 
     init(_ query: FollowedQuery, _ task: ChangeMatchTask) {
         (self.query, self.task) = (query, task)
+        for id in query.followers {
+            guard let follower = task.follower(id) else { continue }
+            followers.append(follower)
+            outcomes.append(ChangeMatchOutcome(follower: id))
+        }
     }
 
-    func add(_ follower: ChangeMatchTask.Follower) {
-        followers.append(follower)
-        outcomes.append(ChangeMatchOutcome(task: task.id, follower: follower.id))
+    /// Adds a document if it may concern a follower. The other filters can be expensive, and are
+    /// left to the job's turns.
+    func addCandidate(_ index: Int) {
+        guard !followers.isEmpty, task.withHeader(of: index, query.hasPrefix) else { return }
+        candidates.append(index)
     }
 
     var isFinished: Bool { progress == candidates.count }
@@ -33,7 +40,7 @@ final class ChangeMatchJob {
     func searchNext(_ matcher: inout LineMatcher, scratch hits: inout HitList) {
         let index = candidates[progress]
         let position = task.documents[index].position
-        guard isWanted(position) else {
+        guard task.withHeader(of: index, query.covers), isWanted(position) else {
             progress += 1
             return
         }
@@ -53,7 +60,7 @@ final class ChangeMatchJob {
         }
     }
 
-    /// Reports that the next candidate could not be searched.
+    /// Reports that the next candidate, which the query covers, could not be searched.
     func skipNext(_ reason: ChangeMatchOutcome.Unsearched.Reason) {
         let index = candidates[progress]
         let position = task.documents[index].position
@@ -65,12 +72,6 @@ final class ChangeMatchJob {
         for number in followers.indices where wants(number, position) {
             outcomes[number].unsearched.append(notice)
         }
-    }
-
-    /// Ends the job without searching the remaining candidates.
-    func abandon() {
-        progress = candidates.count
-        for number in outcomes.indices { outcomes[number].failure = ChangeMatcher.notRegistered }
     }
 
     /// Ends the outcomes that are full, and returns whether any other needs the document.

@@ -1,7 +1,6 @@
 package import GrepvineDistCore
 
-/// The result of a `ChangeMatchTask` for one follower. The outcomes of a task may arrive
-/// separately, so that a follower with an expensive pattern delays no other.
+/// The result of a `ChangeMatchTask` for one follower.
 package struct ChangeMatchOutcome: Sendable {
     /// A document that the follower's query covers, but that could not be searched.
     package struct Unsearched: Hashable, Sendable {
@@ -20,7 +19,6 @@ package struct ChangeMatchOutcome: Sendable {
         package let reason: Reason
     }
 
-    package let task: UInt64
     package let follower: UInt64
     /// The hits in the order of their documents.
     package internal(set) var hits = HitList()
@@ -31,8 +29,7 @@ package struct ChangeMatchOutcome: Sendable {
     /// The position of the first document that was left out because the outcome is full; nil if
     /// the outcome covers the whole task.
     package internal(set) var resumePosition: UInt64?
-    /// The reason that nothing was searched: the follower is not registered, or its query does not
-    /// compile.
+    /// The reason that the query does not compile, in which case nothing was searched.
     package internal(set) var failure: String?
 
     /// The maximum size of one encoded hit. It leaves room in a frame for the preceding hits.

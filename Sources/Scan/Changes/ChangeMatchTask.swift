@@ -8,8 +8,8 @@ package enum ChangeMatchCommand: Sendable {
     case follow(UInt64, GrepQuery)
     /// Releases a follower. Outcomes of its earlier tasks may still arrive.
     case unfollow(UInt64)
-    /// Produces one `ChangeMatchOutcome` for each follower of the task. To bound the queue, a node
-    /// names a follower in a new task only after the outcome of its previous one has arrived.
+    /// Produces at least one `ChangeMatchReport`. To bound the queue, a node names a follower in a
+    /// new task only after its previous one has been reported.
     case match(ChangeMatchTask)
 }
 
@@ -41,6 +41,8 @@ package struct ChangeMatchTask: Sendable {
         let offset: Int
         /// The index in `locations`, if the value is read from the snapshot.
         var location: Int?
+        /// Whether the document is a string whose value is in `copies`.
+        var isCopiedString = false
     }
 
     /// The place of a document in the snapshot.
@@ -55,28 +57,46 @@ package struct ChangeMatchTask: Sendable {
     package let id: UInt64
     /// The time against which expiry is checked.
     package let time: WallTime
+    /// The followers, in the order of their IDs.
     package var followers: [Follower] = []
     private(set) var documents: [Document] = []
     private(set) var copies: [UInt8] = []
+    /// For each document, the range of its value in `copies`; empty unless it is a copied string.
+    private(set) var values: [Range<Int>] = []
     private(set) var locations: [Location] = []
     private(set) var snapshot: [SegmentSnapshot] = []
     /// The total size of the documents.
     package private(set) var bytes = 0
 
     /// The interval between tasks at which their fixed cost is negligible.
-    package static let minInterval = Duration.milliseconds(2)
+    package static let minInterval = Duration.milliseconds(3)
     /// The size of the largest record that is copied. Larger ones need a snapshot, which suspends
     /// overwriting in place.
     static let maxCopiedBytes = 64 << 10
     private static let maxBytes = 1 << 20
     private static let maxDocuments = 8192
 
-    package init(id: UInt64, time: WallTime) { (self.id, self.time) = (id, time) }
+    /// - Parameter old: An earlier task, whose memory is reused if the matcher has released it.
+    package init(id: UInt64, time: WallTime, reusing old: consuming ChangeMatchTask? = nil) {
+        (self.id, self.time) = (id, time)
+        guard var old = consume old else { return }
+        Self.reuse(&old.followers, as: &followers)
+        Self.reuse(&old.documents, as: &documents)
+        Self.reuse(&old.copies, as: &copies)
+        Self.reuse(&old.values, as: &values)
+    }
+
+    private static func reuse<Element>(_ old: inout [Element], as new: inout [Element]) {
+        swap(&old, &new)
+        new.removeAll(keepingCapacity: true)
+    }
 
     /// The number of documents.
     package var count: Int { documents.count }
     /// Whether the task has no documents, and so need not run.
     package var isEmpty: Bool { documents.isEmpty }
+    /// Whether the task keeps segments of the store alive.
+    package var holdsSnapshot: Bool { !snapshot.isEmpty }
     /// Whether further documents belong in another task.
     package var isFull: Bool { bytes >= Self.maxBytes || documents.count >= Self.maxDocuments }
 
@@ -92,6 +112,7 @@ package struct ChangeMatchTask: Sendable {
         var document = Document(position: position, offset: copies.count)
         if record.size <= Self.maxCopiedBytes, !record.isStub, !record.contentType.isChunked {
             copy(record.encoded)
+            document.isCopiedString = !record.holdsElements
             bytes += record.size
         } else {
             copy(UnsafeRawBufferPointer(start: record.start, count: record.valueStart))
@@ -99,6 +120,8 @@ package struct ChangeMatchTask: Sendable {
             locate(record, in: store)
         }
         documents.append(document)
+        let start = document.offset + record.valueStart
+        values.append(start..<start + (document.isCopiedString ? record.valueLength : 0))
     }
 
     private mutating func copy(_ bytes: UnsafeRawBufferPointer) {

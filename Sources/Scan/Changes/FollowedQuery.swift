@@ -14,15 +14,18 @@ final class FollowedQuery {
     let query: GrepQuery
     /// The query's number in the matcher's `PatternSet`.
     let member: Int
-    var followers = 0
-    /// Whether the last job needed more than one turn, so that the next starts at a lower priority.
-    var isSlow = false
+    /// The IDs of the query's followers.
+    var followers: [UInt64] = []
+    /// The number of consecutive jobs that took longer than `maxQuickJob`.
+    private var slowJobs = 0
     /// The job that collects the query's followers and candidates while a task is being filtered.
     var job: ChangeMatchJob?
     private let selector: DocumentSelector
     private let compiled: LineMatcher
     /// The matcher whose caches are warm; nil while a search uses it.
     private var idle: LineMatcher?
+
+    private static let maxQuickJob = Duration.microseconds(250)
 
     init(_ query: GrepQuery, in patterns: inout PatternSet) throws(PatternError) {
         self.query = query
@@ -39,6 +42,14 @@ final class FollowedQuery {
         query.restriction = query.scope.map { GrepRestriction(onReplicas: $0) }
         return query
     }
+
+    /// Whether the next job starts at a lower priority. One slow job does not count, because the
+    /// thread may have been preempted.
+    var isSlow: Bool { slowJobs > 1 }
+
+    func record(workTime: Duration) { slowJobs = workTime > Self.maxQuickJob ? slowJobs + 1 : 0 }
+
+    func hasPrefix(_ record: RecordView) -> Bool { record.key.starts(with: query.keyPrefix) }
 
     /// Returns whether the query covers a document, judging by its header and key.
     func covers(_ record: RecordView) -> Bool {

@@ -21,7 +21,7 @@ struct LiteralSetScanner: Sendable {
     /// For each hash of a q-gram, one bit for each offset at which a window has such a q-gram.
     private var shifts: [UInt8] = []
     /// For each hash of a window, the first entry, or -1.
-    private var buckets: [Int] = []
+    private var buckets: [Int32] = []
     private let width: Int
     private let gramLength: Int
     private var stride: Int { width - gramLength + 1 }
@@ -40,7 +40,7 @@ struct LiteralSetScanner: Sendable {
         guard !literals.isEmpty else { return }
         shifts = Array(repeating: 0, count: 1 << Self.gramHashBits)
         var size = 64
-        while size < 8 * literals.count { size *= 2 }
+        while size < 32 * literals.count { size *= 2 }
         buckets = Array(repeating: -1, count: size)
         let texts = literals.map { Array($0.bytes.prefix(Self.maxLength)) }
         let hashes = texts.map { text in
@@ -48,7 +48,7 @@ struct LiteralSetScanner: Sendable {
                 (0...text.count - width).map { unsafe hash(windowAt: $0, in: text) }
             }
         }
-        var counts = [Int](repeating: 0, count: 16 * size)
+        var counts = [Int](repeating: 0, count: 4 * size)
         for hash in hashes.joined() { counts[hash & (counts.count - 1)] += 1 }
         for (number, text) in texts.enumerated() {
             // Similar literals are common, so prefer the window that the fewest others have.
@@ -77,8 +77,9 @@ struct LiteralSetScanner: Sendable {
     private mutating func add(_ text: [UInt8], window: Int, hash: Int, owner: Int) {
         let bucket = hash & (buckets.count - 1)
         let range = bytes.count..<bytes.count + text.count
-        entries.append(Entry(range: range, window: window, owner: owner, next: buckets[bucket]))
-        buckets[bucket] = entries.count - 1
+        let next = Int(buckets[bucket])
+        buckets[bucket] = Int32(entries.count)
+        entries.append(Entry(range: range, window: window, owner: owner, next: next))
         bytes += text.map { $0 | 0x20 }
         for shift in 0..<stride {
             let gram = Self.gram(text[(window + shift)...].prefix(gramLength))
@@ -95,13 +96,25 @@ struct LiteralSetScanner: Sendable {
         Int(truncatingIfNeeded: (gram &* 0x9e37_79b1) &>> (32 - gramHashBits))
     }
 
+    /// Hashes a window as two words, which may overlap.
     @inline(__always)
     private func hash(windowAt start: Int, in text: UnsafeRawBufferPointer) -> Int {
-        var hash: UInt64 = 0
-        for index in start..<start + width {
-            hash = unsafe hash &* 33 &+ UInt64(text[index] | 0x20)
+        let base = unsafe text.baseAddress.unsafelyUnwrapped + start
+        let first: UInt64
+        let last: UInt64
+        if width >= 8 {
+            first = unsafe base.loadUnaligned(as: UInt64.self)
+            last = unsafe base.loadUnaligned(fromByteOffset: width &- 8, as: UInt64.self)
+        } else if width >= 4 {
+            first = unsafe UInt64(base.loadUnaligned(as: UInt32.self))
+            last = unsafe UInt64(base.loadUnaligned(fromByteOffset: width &- 4, as: UInt32.self))
+        } else {
+            first = unsafe UInt64(base.loadUnaligned(as: UInt16.self))
+            last = unsafe UInt64(base.loadUnaligned(fromByteOffset: 1, as: UInt16.self))
         }
-        return Int(truncatingIfNeeded: (hash &* 0x9e37_79b9_7f4a_7c15) &>> 33)
+        let (fold, factor): (UInt64, UInt64) = (0x2020_2020_2020_2020, 0x9e37_79b9_7f4a_7c15)
+        let product = ((first | fold) &* factor &+ (last | fold)).multipliedFullWidth(by: factor)
+        return Int(truncatingIfNeeded: product.high ^ product.low)
     }
 
     /// Appends the owner of each literal in `text` to `owners`, unless its element of `marks` is
@@ -111,7 +124,7 @@ struct LiteralSetScanner: Sendable {
         _ text: UnsafeRawBufferPointer, number: Int, _ marks: inout [Int], into owners: inout [Int]
     ) -> Bool {
         guard !entries.isEmpty, text.count >= width else { return true }
-        var (offset, budget) = (0, 4 * entries.count + text.count)
+        var (offset, budget) = (0, 8 * entries.count + text.count / 2)
         while case (let found, let mask)? = unsafe nextGram(in: text, from: offset) {
             offset = found + stride
             var rest = mask
@@ -119,10 +132,11 @@ struct LiteralSetScanner: Sendable {
                 let start = found - rest.trailingZeroBitCount
                 rest &= rest - 1
                 guard start >= 0, start + width <= text.count else { continue }
-                var next = unsafe buckets[hash(windowAt: start, in: text) & (buckets.count - 1)]
+                let bucket = unsafe hash(windowAt: start, in: text) & (buckets.count &- 1)
+                var next = Int(buckets[bucket])
                 while next >= 0 {
                     let entry = entries[next]
-                    (next, budget) = (entry.next, budget - 1)
+                    (next, budget) = (entry.next, budget - 1 - entry.range.count / 16)
                     guard marks[entry.owner] != number, unsafe matches(entry, at: start, in: text)
                     else { continue }
                     marks[entry.owner] = number

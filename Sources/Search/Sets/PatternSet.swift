@@ -32,10 +32,12 @@ package struct PatternSet: Sendable {
     }
 
     private var members: [Member?] = []
-    private var unions: [PatternUnion] = []
+    private var union = PatternUnion()
     private var scanner = LiteralSetScanner([])
     /// Whether `scanner` and the lists below predate a change of `members`.
     private var isStale = false
+    /// The members that `scanner` looks for.
+    private var scanned: [Int] = []
     /// The members that are candidates for every string, for every string with a backslash, and
     /// for every collection.
     private var unfiltered: [Int] = []
@@ -44,13 +46,12 @@ package struct PatternSet: Sendable {
     /// The number of documents so far, and for each member the last for which it was a candidate.
     private var documents = 0
     private var lastDocuments: [Int] = []
+    private var nextReview = Self.reviewInterval
 
     /// The number of documents between reviews of the literals in use.
     private static let reviewInterval = 4096
     /// The number of misses in one interval at which a member tries its next literals.
     private static let maxMisses = reviewInterval / 32
-    /// The number of documents passing a union in one interval at which the union is split.
-    private static let maxPasses = reviewInterval / 8
 
     package init() {}
 
@@ -70,9 +71,7 @@ package struct PatternSet: Sendable {
         if member.requirements.isEmpty, query.requiresMatchingLine,
             (1...PatternUnion.maxPositions).contains(positions)
         {
-            let open = unions.firstIndex(where: \.acceptsMembers)
-            if open == nil { unions.append(PatternUnion()) }
-            unions[open ?? unions.count - 1].insert(number, syntax)
+            union.insert(number, syntax)
             member.isInUnion = true
         }
         (members[number], isStale) = (member, true)
@@ -81,8 +80,7 @@ package struct PatternSet: Sendable {
 
     package mutating func remove(_ member: Int) {
         (members[member], isStale) = (nil, true)
-        for index in unions.indices { unions[index].remove(member) }
-        unions.removeAll { $0.members.isEmpty }
+        union.remove(member)
     }
 
     /// Records that a member had no hit in some documents for which it was a candidate.
@@ -90,57 +88,55 @@ package struct PatternSet: Sendable {
         members[member]?.misses += count
     }
 
-    /// Sets `candidates` to the members that may match a string.
+    /// Calls `found` once with each member that may match a string, and the index of that string's
+    /// range in `buffer`.
     package mutating func findCandidates(
-        in text: UnsafeRawBufferPointer, _ candidates: inout [Int]
+        in buffer: UnsafeRawBufferPointer, at ranges: [Range<Int>], _ found: (Int, Int) -> Void
     ) {
-        beginDocument(&candidates)
-        guard unsafe scan(text, &candidates) else {
-            candidates = all
-            return
-        }
-        if !unfiltered.isEmpty { candidates += unfiltered }
-        if !unfilteredWithEscapes.isEmpty, unsafe text.contains(0x5c) {
-            candidates += unfilteredWithEscapes.filter { lastDocuments[$0] != documents }
-        }
-        for index in unions.indices where unsafe unions[index].mayMatch(text) {
-            candidates += unions[index].members
-        }
-    }
-
-    /// Sets `candidates` to the members that may match a collection, given its stored records.
-    package mutating func findCandidates(
-        inEscaped parts: [UnsafeRawBufferPointer], _ candidates: inout [Int]
-    ) {
-        beginDocument(&candidates)
-        for index in unsafe parts.indices {
-            guard unsafe scan(parts[index], &candidates) else {
-                candidates = all
-                return
+        update()
+        var candidates: [Int] = []
+        for (index, range) in ranges.enumerated() {
+            let text = unsafe UnsafeRawBufferPointer(rebasing: buffer[range])
+            documents += 1
+            if unsafe !scan(text, &candidates) {
+                candidates = scanned
+            } else if !unfilteredWithEscapes.isEmpty,
+                unsafe text.first(of: 0x5c, from: 0, to: text.count) < text.count
+            {
+                candidates += unfilteredWithEscapes.filter { lastDocuments[$0] != documents }
             }
+            while let member = candidates.popLast() { found(member, index) }
         }
-        for member in unfilteredInCollections where lastDocuments[member] != documents {
-            candidates.append(member)
+        for member in unfiltered {
+            for index in ranges.indices { found(member, index) }
         }
+        unsafe union.findCandidates(in: buffer, at: ranges, found)
     }
 
-    private mutating func beginDocument(_ candidates: inout [Int]) {
-        if !candidates.isEmpty { candidates.removeAll(keepingCapacity: true) }
+    /// Returns the members that may match a collection, given its stored records.
+    package mutating func candidates(inEscaped parts: [UnsafeRawBufferPointer]) -> [Int] {
+        update()
         documents += 1
-        if documents % Self.reviewInterval == 0 { review() }
+        var candidates: [Int] = []
+        for index in unsafe parts.indices {
+            guard unsafe scan(parts[index], &candidates) else { return all }
+        }
+        return candidates + unfilteredInCollections.filter { lastDocuments[$0] != documents }
+    }
+
+    private mutating func update() {
+        if documents >= nextReview { review() }
         if isStale { rebuild() }
     }
 
+    @inline(__always)
     private mutating func scan(_ text: UnsafeRawBufferPointer, _ candidates: inout [Int]) -> Bool {
         unsafe scanner.scan(text, number: documents, &lastDocuments, into: &candidates)
     }
 
-    /// Replaces the literals that are common in the documents with a member's next ones, and splits
-    /// the unions that rule out too little.
+    /// Replaces the literals that are common in the documents with a member's next ones.
     private mutating func review() {
-        for index in unions.indices {
-            if let half = unions[index].review(maxPasses: Self.maxPasses) { unions.append(half) }
-        }
+        nextReview = documents + Self.reviewInterval
         for number in members.indices {
             guard var member = members[number] else { continue }
             member.wasRotated =
@@ -157,12 +153,13 @@ package struct PatternSet: Sendable {
 
     private mutating func rebuild() {
         isStale = false
-        (unfiltered, unfilteredWithEscapes, unfilteredInCollections) = ([], [], [])
+        (scanned, unfiltered, unfilteredWithEscapes, unfilteredInCollections) = ([], [], [], [])
         var literals: [(bytes: [UInt8], owner: Int)] = []
         for case (let number, let member?) in members.enumerated() {
             let requirement = member.requirements.first
             if requirement?.survivesEscaping != true { unfilteredInCollections.append(number) }
             if requirement?.isJSON == true { unfilteredWithEscapes.append(number) }
+            if requirement != nil { scanned.append(number) }
             if requirement == nil, !member.isInUnion { unfiltered.append(number) }
             for bytes in requirement?.literals ?? [] { literals.append((bytes, number)) }
         }

@@ -11,15 +11,15 @@ final class MatchThread: @unchecked Sendable {
     /// The mailboxes need no capacity: a node has a limited number of followers, and each is in one
     /// task at a time. A dropped message would stall a follower.
     private let commands: Mailbox<ChangeMatchCommand>
-    let outcomes: Mailbox<[ChangeMatchOutcome]>
+    let reports: Mailbox<[ChangeMatchReport]>
     private let name: String
     private var worker: WorkerThread?
 
-    /// - Parameter wakeup: Wakes the node's thread when outcomes are ready.
+    /// - Parameter wakeup: Wakes the node's thread when reports are ready.
     init(name: String, wakeup: Wakeup) throws(SocketError) {
         self.name = name
         commands = Mailbox(capacity: .max, wakeup: try Wakeup())
-        outcomes = Mailbox(capacity: .max, wakeup: wakeup)
+        reports = Mailbox(capacity: .max, wakeup: wakeup)
     }
 
     func submit(_ command: ChangeMatchCommand) {
@@ -39,8 +39,8 @@ final class MatchThread: @unchecked Sendable {
         grepvine_shorten_time_slice()
         let matcher = ChangeMatcher()
         var arrived: [ChangeMatchCommand] = []
-        func exchange(_ ready: [ChangeMatchOutcome]) {
-            if !ready.isEmpty { _ = outcomes.post(ready) }
+        func exchange(_ ready: [ChangeMatchReport]) {
+            if !ready.isEmpty { _ = reports.post(ready) }
             if commands.hasClosed { matcher.shutDown() }
             commands.drain(into: &arrived)
             for command in arrived { matcher.submit(command) }

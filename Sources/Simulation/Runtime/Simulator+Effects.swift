@@ -145,10 +145,10 @@ extension Simulator {
         for report in process.searches.advance(clock: { time }) {
             drive(index) { $0.handle(.searched(report), at: $1) }
         }
-        var matched: [[ChangeMatchOutcome]] = []
+        var matched: [[ChangeMatchReport]] = []
         process.matcher.advance(clock: { time }, exchange: { matched.append($0) })
-        for outcomes in matched where !outcomes.isEmpty && machines[index].process === process {
-            drive(index) { $0.handle(.matched(outcomes), at: $1) }
+        for reports in matched where !reports.isEmpty && machines[index].process === process {
+            drive(index) { $0.handle(.matched(reports), at: $1) }
         }
         scheduleSearch(machines[index], process)
     }

@@ -52,15 +52,28 @@ struct FeedFrontier {
         -> [(partition: Partition, restart: WallTime?)]
     {
         var (spans, unwitnessed): ([Span], [(partition: Partition, restart: WallTime?)]) = ([], [])
+        // The inputs of the previous partition, if it has a witness. Most partitions share them.
+        var previous: (time: WallTime, needed: Int)?
         for partition in Partition.all {
+            let index = Int(partition.number)
+            let inputs = (times[index], intersection(partition))
+            if let previous, previous == inputs,
+                journals.indices.allSatisfy({
+                    journals[$0].coverage.intervals[index]
+                        == journals[$0].coverage.intervals[index - 1]
+                })
+            {
+                times[index] = times[index - 1]
+                continue
+            }
             spans.removeAll(keepingCapacity: true)
             for index in journals.indices {
                 if let span = Self.span(of: partition, in: journals[index]) { spans.append(span) }
             }
             Self.joinMoves(&spans)
-            let index = Int(partition.number)
-            times[index] = Self.advanced(times[index], by: spans, intersection(partition))
-            guard Self.reach(from: times[index], over: spans) < Self.never else { continue }
+            times[index] = Self.advanced(inputs.0, by: spans, inputs.1)
+            previous = Self.reach(from: times[index], over: spans) < Self.never ? nil : inputs
+            guard previous == nil else { continue }
             let current = spans.filter { $0.isReadable && $0.end == Self.never }
             unwitnessed.append((partition, current.map(\.start).min()))
         }

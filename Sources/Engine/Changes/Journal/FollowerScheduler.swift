@@ -4,68 +4,64 @@ import GrepvineSearch
 import GrepvineStorage
 
 /// Serves the subscriptions of followed greps: hands the changed documents to the matcher, and
-/// buffers the hits until the coordinator gives credit.
+/// buffers the hits until the coordinator gives credit (design decision 0111).
 ///
-/// The followers at the head share one task. A follower is in one task at a time, and in none while
-/// its buffer is full; it then falls behind, and catches up in tasks of its own.
+/// A follower is in one task at a time, and in none while its buffer is full. The *leaders*, which
+/// keep up with the journal, share one task. The others take turns at a second task, and become
+/// leaders when that reaches the head.
 struct FollowerScheduler {
     private typealias Entry = JournalBatchMessage.Entry
 
-    private final class Follower {
+    /// The progress of a follower. It holds no references, because every task visits all followers.
+    private struct Follower {
         /// The follower's ID in the matcher.
         let id: UInt64
-        let subscription: JournalSubscription
-        let selector: DocumentSelector
         /// The offset of the first entry that has not been searched, and its time.
         var position: (offset: UInt64, time: WallTime)
+        /// The `room` of the follower's buffer.
+        var room: (entries: Int, bytes: Int)
         /// Whether `position` was the head when the last task began.
         var isAtHead: Bool
-        var task: Task?
-        /// The ID of the last task, by which followers that are behind take turns.
-        var lastTask: UInt64 = 0
-        var buffer: [Entry] = []
-        var bufferBytes = 0
+        var isLeader: Bool
+        /// The ID of the current or last task, by which the followers that are behind take turns.
+        var task: UInt64 = 0
+        var isInTask = false
+        /// Whether the first report of the current task has postponed the follower's outcome.
+        var isPending = false
+        /// Whether a batch may be due.
+        var needsService = true
 
-        init(
-            _ id: UInt64, _ subscription: JournalSubscription, _ selector: DocumentSelector,
-            at offset: UInt64, _ journal: ChangeJournal
-        ) {
-            (self.id, self.subscription, self.selector) = (id, subscription, selector)
-            (position, isAtHead) = ((offset, journal.time(at: offset)), offset == journal.head)
-        }
+        var isFull: Bool { room.entries <= 0 || room.bytes <= 0 }
 
-        var isFull: Bool { buffer.count >= maxBufferedHits || bufferBytes >= maxBufferedBytes }
-
-        func isReady(_ journal: ChangeJournal) -> Bool {
-            task == nil && !isFull && position.offset >= journal.oldest
-                && position.offset < journal.head
+        func isReady(at offsets: Range<UInt64>) -> Bool {
+            !isInTask && !isFull && offsets.contains(position.offset)
         }
     }
 
     /// The part of a `ChangeMatchTask` that the node keeps.
-    private final class Task {
+    private struct Task {
         let id: UInt64
-        let startedAt: Instant
         var end = (offset: UInt64(0), time: WallTime(milliseconds: 0))
         var reachesHead = false
         /// The flushes, and the versions that this node no longer stores, with their content types.
         var notices: [(entry: Entry, type: ContentType)] = []
-
-        init(id: UInt64, startedAt: Instant) { (self.id, self.startedAt) = (id, startedAt) }
     }
 
-    private static let maxBufferedHits = 2048
-    private static let maxBufferedBytes = 256 << 10
     private static let maxTaskEntries: UInt64 = 4096
-    /// The number of recent tasks at which followers that are behind must wait. Older tasks do not
-    /// count, so that expensive patterns cannot hold up the others.
-    private static let maxRecentTasks = 4
-    private static let recentTaskAge = Duration.milliseconds(50)
 
+    /// The followers in the order of their IDs, and the buffer of each.
     private var followers: [Follower] = []
-    private var followersByID: [UInt64: Follower] = [:]
+    private var buffers: [FollowerBuffer] = []
+    private var tasks: [Task] = []
+    /// The tasks without a first report. No task starts meanwhile, so that a busy matcher gets
+    /// larger tasks instead of several over the same entries.
+    private var unreported: [UInt64] = []
     /// The prefixes of the followers; nil after these have changed.
     private var trie: PrefixTrie?
+    /// Storage that every task reuses.
+    private var spare: ChangeMatchTask?
+    private var selected: [ChangeJournal.Entry] = []
+    private var prefetches: [RecordStore.Prefetch] = []
 
     var count: Int { followers.count }
 
@@ -77,192 +73,281 @@ struct FollowerScheduler {
         var query = query
         query.restriction = subscription.filter.scope.map(GrepRestriction.init(onReplicas:))
         guard let selector = try? DocumentSelector(query) else { return false }
-        let follower = Follower(
-            context.nextID(), subscription, selector, at: offset, source.entries)
-        followers.append(follower)
-        (followersByID[follower.id], trie) = (follower, nil)
-        context.effects.append(.match(.follow(follower.id, query)))
-        send(to: follower, withEntries: false, source, &context)
+        let (id, journal) = (context.nextID(), source.entries)
+        let (buffer, isAtHead) = (FollowerBuffer(subscription, selector), offset == journal.head)
+        followers.append(
+            Follower(
+                id: id, position: (offset, journal.time(at: offset)), room: buffer.room,
+                isAtHead: isAtHead, isLeader: isAtHead))
+        buffers.append(buffer)
+        trie = nil
+        context.effects.append(.match(.follow(id, query)))
+        send(to: followers.count - 1, withEntries: false, source, &context)
         return true
     }
 
     mutating func remove(_ subscription: JournalSubscription, _ context: inout NodeContext) {
-        guard let index = followers.firstIndex(where: { $0.subscription === subscription })
+        guard let index = buffers.firstIndex(where: { $0.subscription === subscription })
         else { return }
-        let id = followers.remove(at: index).id
-        (followersByID[id], trie) = (nil, nil)
-        context.effects.append(.match(.unfollow(id)))
+        context.effects.append(.match(.unfollow(followers.remove(at: index).id)))
+        buffers.remove(at: index)
+        trie = nil
+        if followers.isEmpty { self = FollowerScheduler() }
     }
 
-    /// Whether any follower can search entries that it has not seen.
-    func hasWork(_ journal: ChangeJournal) -> Bool { followers.contains { $0.isReady(journal) } }
+    private func index(of id: UInt64) -> Int? {
+        var (low, high) = (0, followers.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if followers[middle].id < id { low = middle + 1 } else { high = middle }
+        }
+        return low < followers.count && followers[low].id == id ? low : nil
+    }
+}
 
-    /// Starts a task for the followers at the head, and one for a follower that is behind.
+// Tasks.
+extension FollowerScheduler {
+    /// Whether `startTasks` would start one.
+    func hasWork(_ journal: ChangeJournal) -> Bool {
+        let offsets = journal.oldest..<journal.head
+        return unreported.isEmpty && followers.contains { $0.isReady(at: offsets) }
+    }
+
+    /// Starts a task for a follower that is behind, and one for the leaders.
     mutating func startTasks(
         _ journal: ChangeJournal, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        let atHead = followers.lazy.filter { $0.isAtHead && $0.isReady(journal) }
-        if let start = atHead.map(\.position.offset).min() {
-            startTask(at: start, journal, &context, replica)
+        guard unreported.isEmpty else { return }
+        let offsets = journal.oldest..<journal.head
+        var next: (task: UInt64, offset: UInt64)?
+        for follower in followers where !follower.isLeader && follower.isReady(at: offsets) {
+            let turn = (follower.task, follower.position.offset)
+            if next.map({ turn < $0 }) ?? true { next = turn }
         }
-        let behind = followers.lazy.filter { !$0.isAtHead && $0.isReady(journal) }
-        guard let next = behind.min(by: { $0.lastTask < $1.lastTask }) else { return }
-        let since = context.now.instant - Self.recentTaskAge
-        let recent = Set(followers.compactMap(\.task).filter { $0.startedAt > since }.map(\.id))
-        guard recent.count < Self.maxRecentTasks else { return }
-        startTask(at: next.position.offset, journal, &context, replica)
+        if let next { startTask(at: next.offset, forLeaders: false, journal, &context, replica) }
+        var start = UInt64.max
+        for follower in followers where follower.isLeader && follower.isReady(at: offsets) {
+            start = min(start, follower.position.offset)
+        }
+        if start < .max { startTask(at: start, forLeaders: true, journal, &context, replica) }
     }
 
-    /// Starts a task for all followers that are ready and whose position it contains.
+    /// Starts a task for the followers that are ready and whose position it contains. Leaders join
+    /// the task of another follower only if it takes them to the head.
     private mutating func startTask(
-        at start: UInt64, _ journal: ChangeJournal, _ context: inout NodeContext,
+        at start: UInt64, forLeaders: Bool, _ journal: ChangeJournal, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        let task = Task(id: context.nextID(), startedAt: context.now.instant)
-        var match = ChangeMatchTask(id: task.id, time: context.now.wall)
-        let trie = trie ?? PrefixTrie(followers.map(\.subscription.filter.keyPrefixes))
-        self.trie = trie
-        var offset = start
-        while offset < min(journal.head, start + Self.maxTaskEntries), !match.isFull {
-            let entry = journal[offset]
-            offset += 1
-            if entry.kind == .flush {
-                task.notices.append((Entry(.flush(entry.version), of: entry), .bytes))
-            } else if entry.kind == .set,
-                trie.containsOwner(ofPrefixOf: entry.key, where: { _ in true })
-            {
-                add(entry, of: journal, to: &match, task, context, replica)
-            }
-        }
-        (task.end, task.reachesHead) = ((offset, journal.time(at: offset)), offset == journal.head)
-        for follower in followers
-        where follower.isReady(journal) && (start..<offset).contains(follower.position.offset) {
-            (follower.task, follower.lastTask) = (task, task.id)
+        var task = Task(id: context.nextID())
+        var match = ChangeMatchTask(id: task.id, time: context.now.wall, reusing: spare.take())
+        let end = fill(&match, &task, from: start, journal, context, replica)
+        (task.end, task.reachesHead) = ((end, journal.time(at: end)), end == journal.head)
+        for index in followers.indices where followers[index].isReady(at: start..<end) {
+            let follower = followers[index]
+            guard forLeaders || task.reachesHead || !follower.isLeader else { continue }
+            (followers[index].task, followers[index].isInTask) = (task.id, true)
             guard !match.isEmpty else {
-                finishTask(of: follower, found: [], resumingAt: nil, journal)
+                finish(task, of: index, journal)
                 continue
             }
             match.followers.append(
                 .init(
                     id: follower.id, start: follower.position.offset,
-                    maxHits: Self.maxBufferedHits - follower.buffer.count,
-                    maxBytes: Self.maxBufferedBytes - follower.bufferBytes))
+                    maxHits: follower.room.entries, maxBytes: follower.room.bytes))
         }
+        if !match.holdsSnapshot { spare = match }
         guard !match.isEmpty else { return }
+        tasks.append(task)
+        unreported.append(task.id)
         context.metrics.journal.matchedDocuments += UInt64(match.count)
         context.effects.append(.match(.match(match)))
     }
 
-    private func add(
-        _ entry: ChangeJournal.Entry, of journal: ChangeJournal, to match: inout ChangeMatchTask,
-        _ task: Task, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) {
-        let stored = replica.store.find(entry.key, entry.hash)
-        if let stored, stored.version == entry.version {
-            return match.add(stored, position: entry.offset, in: replica.store)
+    /// Adds the documents and notices of the entries from `start`. Returns the offset after them.
+    private mutating func fill(
+        _ match: inout ChangeMatchTask, _ task: inout Task, from start: UInt64,
+        _ journal: ChangeJournal, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> UInt64 {
+        let end = min(journal.head, start + Self.maxTaskEntries)
+        select(start..<end, of: journal, &task)
+        return prefetches.withUnsafeBufferPointer { prefetches in
+            for (index, entry) in selected.enumerated() {
+                if match.isFull { return entry.offset }
+                replica.store.prefetch(prefetches, before: index)
+                let stored = replica.store.find(entry.key, entry.hash)
+                if let stored, stored.version == entry.version {
+                    match.add(stored, position: entry.offset, in: replica.store)
+                    continue
+                }
+                // A value that an owner has evicted is gone for every grep.
+                guard !context.isOwner(of: entry.hash.partition),
+                    journal.isCurrent(entry, stored: stored),
+                    entry.expiry.map({ $0 > context.now.wall }) ?? true
+                else { continue }
+                let notice = Entry(.unsearched(Key(Array(entry.key)), entry.version), of: entry)
+                task.notices.append((notice, entry.contentType))
+            }
+            return end
         }
-        // A value that an owner has evicted is gone for every grep.
-        guard !context.isOwner(of: entry.hash.partition), journal.isCurrent(entry, stored: stored),
-            entry.expiry.map({ $0 > context.now.wall }) ?? true
-        else { return }
-        let notice = Entry(.unsearched(Key(Array(entry.key)), entry.version), of: entry)
-        task.notices.append((notice, entry.contentType))
     }
 
-    /// Buffers an outcome of the matcher. Returns the subscription if its query has failed.
-    func record(_ outcome: ChangeMatchOutcome, _ journal: ChangeJournal) -> JournalSubscription? {
-        guard let follower = followersByID[outcome.follower], follower.task?.id == outcome.task
-        else { return nil }
-        guard outcome.failure == nil else { return follower.subscription }
-        func entry(_ content: Entry.Content, at offset: UInt64) -> Entry {
-            Entry(
-                next: offset + 1, time: time(at: offset, for: follower, journal), content: content)
+    /// Sets `selected` to the writes under any follower's prefix, and notes the flushes.
+    private mutating func select(
+        _ offsets: Range<UInt64>, of journal: ChangeJournal, _ task: inout Task
+    ) {
+        let trie = trie ?? PrefixTrie(buffers.map(\.subscription.filter.keyPrefixes))
+        self.trie = trie
+        selected.removeAll(keepingCapacity: true)
+        prefetches.removeAll(keepingCapacity: true)
+        for offset in offsets {
+            let entry = journal[offset]
+            if entry.kind == .flush {
+                task.notices.append((Entry(.flush(entry.version), of: entry), .bytes))
+            } else if entry.kind == .set,
+                trie.containsOwner(ofPrefixOf: entry.key, where: { _ in true })
+            {
+                selected.append(entry)
+                prefetches.append(RecordStore.Prefetch(entry.hash, for: .value))
+            }
         }
-        var found = zip(outcome.hits, outcome.positions).map { entry(.hit($0), at: $1) }
-        found += outcome.unsearched.map { entry(.unsearched($0.key, $0.version), at: $0.position) }
-        finishTask(of: follower, found: found, resumingAt: outcome.resumePosition, journal)
-        return nil
+    }
+
+    /// Buffers the hits of a report. Returns the subscriptions whose queries have failed.
+    mutating func record(_ report: ChangeMatchReport, _ journal: ChangeJournal)
+        -> [JournalSubscription]
+    {
+        guard let task = tasks.first(where: { $0.id == report.task }) else { return [] }
+        var failed: [JournalSubscription] = []
+        for outcome in report.outcomes {
+            guard let index = index(of: outcome.follower) else { continue }
+            if outcome.failure != nil { failed.append(buffers[index].subscription) }
+            let found = entries(of: outcome, for: index, journal)
+            finish(task, of: index, found: found, resumingAt: outcome.resumePosition, journal)
+        }
+        for id in report.pending ?? [] {
+            if let index = index(of: id) { followers[index].isPending = true }
+        }
+        var isFinished = true
+        for index in followers.indices
+        where followers[index].isInTask && followers[index].task == task.id {
+            guard !followers[index].isPending else {
+                isFinished = false
+                continue
+            }
+            finish(task, of: index, journal)
+        }
+        unreported.removeAll { $0 == task.id }
+        if isFinished { tasks.removeAll { $0.id == task.id } }
+        return failed
+    }
+
+    private func entries(of outcome: ChangeMatchOutcome, for index: Int, _ journal: ChangeJournal)
+        -> [Entry]
+    {
+        func entry(_ content: Entry.Content, at offset: UInt64) -> Entry {
+            Entry(next: offset + 1, time: time(at: offset, for: index, journal), content: content)
+        }
+        var found: [Entry] = []
+        for (number, offset) in outcome.positions.enumerated() {
+            found.append(entry(.hit(outcome.hits[number]), at: offset))
+        }
+        for notice in outcome.unsearched {
+            found.append(entry(.unsearched(notice.key, notice.version), at: notice.position))
+        }
+        return found
     }
 
     /// The time of an entry in a follower's task, or an earlier one if it has been trimmed since.
-    private func time(at offset: UInt64, for follower: Follower, _ journal: ChangeJournal)
-        -> WallTime
-    {
-        offset >= journal.oldest ? journal.time(at: offset) : follower.position.time
+    private func time(at offset: UInt64, for index: Int, _ journal: ChangeJournal) -> WallTime {
+        offset >= journal.oldest ? journal.time(at: offset) : followers[index].position.time
     }
 
-    private func finishTask(
-        of follower: Follower, found: [Entry], resumingAt resume: UInt64?, _ journal: ChangeJournal
+    /// Buffers a follower's hits and the notices that concern it, and advances it past them.
+    @inline(__always)
+    private mutating func finish(
+        _ task: Task, of index: Int, found: [Entry] = [],
+        resumingAt resume: UInt64? = nil, _ journal: ChangeJournal
     ) {
-        guard let task = follower.task.take() else { return }
-        let end =
-            resume.map { (offset: $0, time: time(at: $0, for: follower, journal)) } ?? task.end
+        var end = task.end
+        if let resume { end = (resume, time(at: resume, for: index, journal)) }
+        if !found.isEmpty || !task.notices.isEmpty {
+            buffer(found, task, upTo: end.offset, for: index)
+        }
+        var follower = followers[index]
+        let keepsUp = resume == nil && !follower.isFull
+        follower.isAtHead = keepsUp && task.reachesHead
+        follower.isLeader =
+            keepsUp && !follower.isPending && (follower.isLeader || task.reachesHead)
+        (follower.position, follower.isInTask, follower.isPending) = (end, false, false)
+        if !follower.isAtHead { follower.needsService = true }
+        followers[index] = follower
+    }
+
+    private mutating func buffer(
+        _ found: [Entry], _ task: Task, upTo end: UInt64, for index: Int
+    ) {
+        let (buffer, start) = (buffers[index], followers[index].position.offset)
         var found = found
         for (notice, type) in task.notices
-        where notice.next > follower.position.offset && notice.next <= end.offset {
-            if case .unsearched(let key, let version) = notice.content {
-                let isSelected = key.bytes.withUnsafeBytes {
-                    follower.selector.admits(
-                        key: $0, contentType: type, written: version.clock.wall)
-                }
-                guard isSelected else { continue }
-            }
+        where notice.next > start && notice.next <= end && buffer.selects(notice, of: type) {
             found.append(notice)
         }
-        (follower.position, follower.isAtHead) = (end, resume == nil && task.reachesHead)
-        guard !found.isEmpty else { return }
-        follower.buffer += found.sorted { $0.next < $1.next }
-        follower.bufferBytes += found.reduce(0) { $0 + $1.encodedSize }
-        if follower.isFull { follower.isAtHead = false }
+        buffer.append(found)
+        (followers[index].room, followers[index].needsService) = (buffer.room, true)
+    }
+}
+
+// Batches.
+extension FollowerScheduler {
+    /// Makes the next `serve` consider all followers, for the batches that only report progress.
+    mutating func requestProgress() {
+        for index in followers.indices { followers[index].needsService = true }
     }
 
     /// Sends the batches that are due.
-    func serve(_ source: ActiveJournal, _ context: inout NodeContext) {
-        let journal = source.entries
-        for follower in followers {
-            let subscription = follower.subscription
-            if follower.position.offset == journal.head { follower.isAtHead = true }
-            subscription.awaitsStep =
-                !follower.buffer.isEmpty || follower.position.offset < journal.oldest
-                || follower.isAtHead && !subscription.hasReportedHead
-            guard subscription.hasCredit else { continue }
-            // The hits from before a hole are sent first.
-            if follower.position.offset < journal.oldest, follower.task == nil,
-                follower.buffer.isEmpty
-            {
-                follower.position = (journal.oldest, journal.time(at: journal.oldest))
-                (follower.isAtHead, subscription.followsHole) = (false, true)
-            }
-            let hasEntries = !follower.buffer.isEmpty && subscription.canSend(context)
-            let isAtHead = follower.isAtHead && follower.buffer.isEmpty
-            if hasEntries
-                || subscription.needsProgress(isAtHead: isAtHead, now: context.now.instant)
-            {
-                send(to: follower, withEntries: hasEntries, source, &context)
-            }
+    mutating func serve(_ source: ActiveJournal, _ context: inout NodeContext) {
+        let oldest = source.entries.oldest
+        for index in followers.indices
+        where followers[index].needsService || followers[index].position.offset < oldest {
+            serve(index, source, &context)
+            followers[index].needsService =
+                !buffers[index].isEmpty || !followers[index].isAtHead
+                || !buffers[index].subscription.hasReportedHead
         }
     }
 
-    private func send(
-        to follower: Follower, withEntries: Bool, _ source: ActiveJournal,
-        _ context: inout NodeContext
+    private mutating func serve(_ index: Int, _ source: ActiveJournal, _ context: inout NodeContext)
+    {
+        let (journal, buffer) = (source.entries, buffers[index])
+        let (subscription, offset) = (buffer.subscription, followers[index].position.offset)
+        if offset == journal.head { followers[index].isAtHead = true }
+        subscription.awaitsStep =
+            !buffer.isEmpty || offset < journal.oldest
+            || followers[index].isAtHead && !subscription.hasReportedHead
+        guard subscription.hasCredit else { return }
+        // The hits from before a hole are sent first.
+        if offset < journal.oldest, !followers[index].isInTask, buffer.isEmpty {
+            followers[index].position = (journal.oldest, journal.time(at: journal.oldest))
+            (followers[index].isAtHead, followers[index].isLeader) = (false, false)
+            subscription.followsHole = true
+        }
+        let hasEntries = !buffer.isEmpty && subscription.canSend(context)
+        let isAtHead = followers[index].isAtHead && buffer.isEmpty
+        if hasEntries || subscription.needsProgress(isAtHead: isAtHead, now: context.now.instant) {
+            send(to: index, withEntries: hasEntries, source, &context)
+        }
+    }
+
+    private mutating func send(
+        to index: Int, withEntries: Bool, _ source: ActiveJournal, _ context: inout NodeContext
     ) {
-        let subscription = follower.subscription
-        var (batch, bytes) = (JournalBatchMessage(), 0)
-        for entry in follower.buffer.prefix(withEntries ? subscription.maxEntries : 0)
-        where bytes < subscription.maxBytes {
-            batch.entries.append(entry)
-            bytes += entry.encodedSize
+        if followers[index].position.offset == source.entries.head {
+            followers[index].position.time = source.entries.now
         }
-        follower.buffer.removeFirst(batch.entries.count)
-        follower.bufferBytes -= bytes
-        if follower.position.offset == source.entries.head {
-            follower.position.time = source.entries.now
-        }
-        (batch.reached.offset, batch.reachedTime) =
-            follower.buffer.first.map { ($0.next - 1, $0.time) } ?? follower.position
-        batch.isAtHead = follower.isAtHead && follower.buffer.isEmpty
-        subscription.awaitsStep = !follower.buffer.isEmpty
-        subscription.send(batch, from: source, &context)
+        buffers[index].send(
+            withEntries: withEntries, searchedUpTo: followers[index].position,
+            isAtHead: followers[index].isAtHead, source, &context)
+        followers[index].room = buffers[index].room
     }
 }

@@ -63,6 +63,7 @@ struct JournalService {
         }
         renewActivation(&context, &replica)
         journal?.updateCoverage(context, replica)
+        followers.requestProgress()
         step(&context, replica)
     }
 
@@ -171,12 +172,13 @@ extension JournalService {
         if subscription.awaitsStep { due = context.now.instant }
     }
 
-    mutating func record(_ outcomes: [ChangeMatchOutcome], _ context: inout NodeContext) {
+    mutating func record(_ reports: [ChangeMatchReport], _ context: inout NodeContext) {
         guard let journal else { return }
-        for outcome in outcomes {
-            guard let failed = followers.record(outcome, journal.entries) else { continue }
-            reply(.invalid, to: failed.id, &context)
-            cancel(failed.id, &context)
+        for report in reports {
+            for failed in followers.record(report, journal.entries) {
+                reply(.invalid, to: failed.id, &context)
+                cancel(failed.id, &context)
+            }
         }
         followers.serve(journal, &context)
         if followers.hasWork(journal.entries) { due = min(due, nextPass) }
