@@ -80,8 +80,8 @@ package final class ChangeJournal {
     private let blockSize: Int
     private let maxBlockBytes: Int
 
-    /// The index by key: for each bucket, the offset of its latest entry plus one. It is built at
-    /// the first lookup, and needs no update when entries are trimmed.
+    /// The index by key: for each bucket, the offset of its latest entry plus one. It is built on
+    /// demand, and needs no update when entries are trimmed.
     @exclusivity(unchecked) private var buckets: [UInt64] = []
     private let bucketCount: Int
     /// The offset of the first entry that is not in the index.
@@ -93,7 +93,8 @@ package final class ChangeJournal {
         (self.now, oldestTime) = (now, now)
         bucketCount = 1 << (Int.bitWidth - 1 - (limit / 128).leadingZeroBitCount)
         maxBlockBytes = limit - bucketCount * 8
-        blockSize = min(max(128, limit / 16), 64 << 10)
+        // A trim shifts the array of blocks, so a large journal has larger blocks and not more.
+        blockSize = min(max(128, limit / 16), max(64 << 10, limit / 1024))
     }
 
     deinit { for block in blocks { block.memory.deallocate() } }
@@ -181,7 +182,8 @@ extension ChangeJournal {
     package func latestEntries(of key: UnsafeRawBufferPointer, _ hash: KeyHash)
         -> (write: Entry?, expiry: Entry?)
     {
-        updateIndex()
+        updateIndex(leaving: 0)
+        guard !buckets.isEmpty else { return (nil, nil) }
         var (next, expiry) = (first(inBucketOf: hash), Entry?.none)
         while let entry = next {
             if entry.hash == hash, entry.key.elementsEqual(key) {
@@ -193,9 +195,12 @@ extension ChangeJournal {
         return (nil, expiry)
     }
 
-    private func updateIndex() {
+    /// Indexes all but the latest `count` entries, which bounds the work of the next lookup.
+    package func updateIndex(leaving count: UInt64) {
+        let start = max(indexed, oldest)
+        guard head - start > count else { return }
         if buckets.isEmpty { buckets = Array(repeating: 0, count: bucketCount) }
-        for offset in max(indexed, oldest)..<head {
+        for offset in start..<head - count {
             let entry = self[offset]
             guard entry.kind != .flush else { continue }
             let bucket = bucket(of: entry.hash)
@@ -206,7 +211,7 @@ extension ChangeJournal {
             }
             buckets[bucket] = offset + 1
         }
-        indexed = head
+        indexed = head - count
     }
 
     /// Skips the next entry of the chain if it has the same key, so that a key which is written

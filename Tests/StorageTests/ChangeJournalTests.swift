@@ -43,6 +43,7 @@ struct ChangeJournalTests {
                 Change(kind: kind, key: key, version: .at(UInt64(number)), time: journal.now))
             key.withUnsafeBytes { journal.append(kind, $0, Self.hash(key), .at(UInt64(number))) }
             #expect(journal.bytes <= limit || journal.head - journal.oldest == 1)
+            if number % 7 == 0 { journal.updateIndex(leaving: 3) }
             guard generator.next() % 50 == 0 else { continue }
             let kept = model.indices.dropFirst(Int(journal.oldest))
             #expect(Self.changes(of: journal) == Array(model[kept]))
@@ -67,6 +68,19 @@ struct ChangeJournalTests {
             for _ in 0..<30_000 { journal.append(.set, key, KeyHash(bits: 1), .at(1)) }
         }
         #expect(journal.head - journal.oldest > 12_000 && journal.bytes <= 1 << 20)
+    }
+
+    @Test("the index takes no memory until a lookup or a backlog needs it")
+    func lazyIndex() {
+        let journal = ChangeJournal(memoryLimit: 1 << 20, now: WallTime(milliseconds: 0))
+        [UInt8](repeating: 1, count: 16).withUnsafeBytes { key in
+            #expect(journal.latestEntries(of: key, KeyHash(bits: 1)).write?.offset == nil)
+            for _ in 0..<10 { journal.append(.set, key, KeyHash(bits: 1), .at(1)) }
+        }
+        journal.updateIndex(leaving: 10)
+        #expect(journal.bytes == 64 << 10)
+        journal.updateIndex(leaving: 9)
+        #expect(journal.bytes == 128 << 10)
     }
 
     @Test("every merge that changes a key is journaled, and no other")
