@@ -189,7 +189,7 @@ package struct Node: ~Copyable {
         case .linkUp(let peer, let version): linkUp(peer, protocolVersion: version)
         case .linkDown(let peer): linkDown(peer)
         case .searched(let report): greps.onSearched(report, &context, &replica)
-        case .matched(let reports): journalService.record(reports, &context)
+        case .matched(let reports): journalService.record(reports, &context, replica)
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
         case .credentials(let result): handle(result)
         case .sessionClosed(let session):
@@ -294,7 +294,7 @@ package struct Node: ~Copyable {
         case .partitionReset(let partition):
             recovery.cancelPulls(PartitionSet([partition]))
             recovery.resume(&context, replica)
-        case .copiedWithoutJournal(let partition): journalService.raiseFloor(of: partition, context)
+        case .journalBypassed(let partition): journalService.raiseFloor(of: partition, context)
         case .flushPersisted(let number, let peer):
             flushes.acknowledge(number, for: peer, &context, &replica)
         case .metadataChanged:

@@ -40,8 +40,8 @@ extension ChangeFilter {
 /// Opens a subscription to the receiver's journal, and is the credit for batch 0.
 ///
 /// The owner activates its journal and those of its peers, and at once sends batch 0, which has no
-/// entries. It ignores a duplicate. It closes the subscription
-/// when the link breaks, or after `NodeTimeouts.idleStream` without credit.
+/// entries. It ignores a duplicate, and replies `closed` until it knows the cluster time. It closes
+/// the subscription when the link breaks, or after `NodeTimeouts.idleStream` without credit.
 ///
 /// Nothing is retransmitted. A coordinator that has waited for a batch for several
 /// `JournalBatchMessage.progressInterval`s cancels, and subscribes again under a new ID.

@@ -19,8 +19,9 @@ enum ComponentEvent {
     /// This node discarded its old records of a partition, because the other owners advanced the
     /// purge horizon (the timestamp up to which tombstone GC blocks writes) without it.
     case partitionReset(Partition)
-    /// Recovery or a move has merged a page of the partition while the journal was paused.
-    case copiedWithoutJournal(Partition)
+    /// The journal lacks changes of the partition: a page of a recovery or a move was merged, or
+    /// the other owners have purged deletes that this node may not have received.
+    case journalBypassed(Partition)
     /// A FLUSHALL is now recorded in the checkpoint on disk, so a restart cannot restore the
     /// flushed keys.
     case flushPersisted(UInt64, for: NodeID)

@@ -313,7 +313,7 @@ extension ReplicaRecovery {
         let journal = pull.purpose == .catchUp ? nil : replica.store.keyChanges.journal
         journal?.isPaused = true
         defer { journal?.isPaused = false }
-        if journal != nil { context.events.append(.copiedWithoutJournal(partition)) }
+        if journal != nil { context.events.append(.journalBypassed(partition)) }
         guard
             let merged = replica.mergeCopies(
                 records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,

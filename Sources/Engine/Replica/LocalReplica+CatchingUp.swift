@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineStorage
 import GrepvineGossip
+import GrepvineStorage
 
 /// Detects that this replica may have missed writes, and that it has caught up (rule G2).
 extension LocalReplica {

@@ -41,6 +41,7 @@ extension LocalReplica {
             context.metrics.tombstoneGC.purged += UInt64(purged)
             return false
         }
+        if store.keyChanges.journal != nil { context.events.append(.journalBypassed(partition)) }
         let isInSync = state(of: partition, context).countsForQuorum
         // An in-sync replica must recover even if it had no records to drop, because it may lack
         // records that the others agreed on.

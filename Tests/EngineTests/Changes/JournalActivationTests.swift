@@ -45,6 +45,17 @@ struct JournalActivationTests {
         #expect(active(reader.cluster)[1] == (version == 8))
     }
 
+    @Test("a journal starts only when the node knows the cluster time")
+    func unknownTime() {
+        let reader = JournalReader()
+        reader.owner.node.context.time = ClusterTime(at: reader.owner.now)
+        #expect(reader.subscribe()?.status == .closed)
+        #expect(!active(reader.cluster)[0])
+        reader.owner.learnTime()
+        reader.advance(.milliseconds(100))
+        #expect(active(reader.cluster)[0])
+    }
+
     @Test("a broken link closes the peer's subscriptions")
     func linkDown() {
         let reader = JournalReader()
@@ -69,6 +80,23 @@ struct JournalActivationTests {
         #expect(owner.samples["journal_entries_total"] == "0")
         #expect(interval(of: "a", on: owner)?.floor == owner.now.wall + VersionClock.tolerance)
         #expect(interval(of: "b", on: owner)?.floor == TestNode.start + VersionClock.tolerance)
+    }
+
+    @Test("a purge that a recovering replica has missed raises the floor, even if it is empty")
+    func missedPurge() {
+        let reader = JournalReader()
+        let (owner, partition) = (reader.owner, Partition(of: Key("a")))
+        reader.subscribe()
+        reader.advance(.milliseconds(100))
+        let limit = HybridTimestamp(owner.now.wall)
+        owner.change { node in
+            let states = node.replica.partitions
+            node.replica.partitions.beginRecovery(of: partition)
+            let horizon = PurgeHorizon(limit: limit, stable: limit)
+            _ = node.withReplica { $0.adoptHorizon(horizon, of: partition, &$1) }
+            node.replica.partitions = states
+        }
+        #expect(interval(of: "a", on: owner)?.floor == owner.now.wall + VersionClock.tolerance)
     }
 
     @Test("the coverage of a partition ends when the node gives it up")

@@ -12,7 +12,7 @@ final class JournalReader {
     var owner: TestNode { cluster.nodes[0] }
     /// The batches that have arrived, by subscription.
     private(set) var batches: [UInt64: [JournalBatchMessage]] = [:]
-    /// The number of tasks that the matcher has got.
+    /// The number of tasks that were passed to the matcher.
     private(set) var tasks = 0
     private var inspected: JournalInspectReply?
     private var writes: UInt64 = 0
@@ -74,6 +74,14 @@ final class JournalReader {
             value: Array((value ?? "").utf8))
         _ = owner.node.withReplica { $0.merge(record.encoded(), expected: nil, &$1) }
         return record.version
+    }
+
+    /// Appends entries that no record backs, which is faster than writing.
+    func append(_ count: Int) {
+        let journal = owner.node.journalService.journal?.entries
+        [UInt8(ascii: "x")].withUnsafeBytes { key in
+            for _ in 0..<count { journal?.append(.delete, key, KeyHash(bits: 1), .zero) }
+        }
     }
 
     func advance(_ time: Duration) {

@@ -110,18 +110,45 @@ struct JournalSubscriptionTests {
 
     @Test("trimming is no hole for a reader that the entries do not concern")
     func quietReader() {
-        let reader = JournalReader { $0.limits.maxJournalMemory = 4096 }
+        let reader = JournalReader { $0.limits.maxJournalMemory = 512 << 10 }
         reader.subscribe(ChangeFilter(prefix: Array("quiet".utf8)))
-        for number in 0..<200 {
-            reader.write(Key("\(number)"))
-            reader.advance(.milliseconds(1))
+        for _ in 0..<3 {
+            reader.append(5000)
+            reader.advance(.milliseconds(2))
         }
         reader.grant()
         reader.advance(.milliseconds(300))
         #expect(reader.batches[1]?.count == 1)
         reader.advance(.milliseconds(200))
         let progress = reader.batches[1]?.last
-        #expect(progress?.reached.offset == 200 && progress?.followsHole == false)
+        #expect(progress?.reached.offset == 15_000 && progress?.followsHole == false)
+        #expect(progress?.oldest ?? 0 > 0)
+    }
+
+    @Test("routing that exceeds the budget of one step continues in the next")
+    func routingBudget() {
+        let reader = JournalReader()
+        for id in 2...40 as ClosedRange<UInt64> { reader.subscribe(as: id) }
+        reader.subscribe(ChangeFilter(prefix: Array("quiet".utf8)))
+        reader.write("quiet1")
+        reader.append(2000)
+        reader.write("quiet2")
+        #expect(reader.read().map(\.summary) == ["set quiet1", "set quiet2"])
+        #expect(reader.batches[1]?.map(\.isAtHead) == [true, false, true])
+    }
+
+    @Test("the first batch after a pause of the process does not claim to be in sync")
+    func pause() {
+        let reader = JournalReader()
+        let owner = reader.owner
+        #expect(reader.subscribe()?.isInSync == true)
+        reader.grant()
+        reader.write("a")
+        let later = MonotonicAndWallTime(
+            instant: owner.now.instant + .seconds(2), wall: owner.now.wall + .seconds(2))
+        owner.node.handle(.wake, at: later)
+        reader.advance(.zero)
+        #expect(reader.batches[1]?.map(\.isInSync) == [true, false])
     }
 
     @Test("only the latest version is read, also of a partition that has moved away")
@@ -178,7 +205,7 @@ struct JournalSubscriptionTests {
         #expect(reader.batches[1]?.last?.status == .closed)
     }
 
-    @Test("an inspection tells read from unread entries, and vouches only for a known position")
+    @Test("an inspection reports unread entries, and has a floor only for a known position")
     func inspection() throws {
         let reader = JournalReader()
         reader.write("before")

@@ -8,7 +8,7 @@ struct ActiveJournal {
     /// The coverage at the last `updateCoverage`, and the number of times that it has changed.
     private(set) var coverage = JournalCoverage()
     private(set) var coverageVersion: UInt64 = 0
-    /// Whether no partition was recovering or catching up at the last `updateCoverage`.
+    /// Whether no partition was recovering or catching up at the last `updateSyncState`.
     private(set) var isInSync = false
     /// The interval of each partition, whatever the partition's state.
     private var intervals: [JournalCoverage.Interval]
@@ -23,7 +23,7 @@ struct ActiveJournal {
         JournalCoverage.Interval(floor: context.now.wall + VersionClock.tolerance)
     }
 
-    /// Records that a partition may have records that were not journaled.
+    /// Records that a partition may have had changes that were not journaled.
     mutating func raiseFloor(of partition: Partition, _ context: borrowing NodeContext) {
         let index = Int(partition.number)
         let floor = max(intervals[index].floor, Self.newInterval(context).floor)
@@ -59,10 +59,15 @@ struct ActiveJournal {
             ? interval : nil
     }
 
+    /// Must precede any batch: after a pause of the process, the last state is no longer true.
+    mutating func updateSyncState(_ replica: borrowing LocalReplica) {
+        isInSync = replica.partitions.behindCount == 0 && replica.recoveringCount == 0
+    }
+
     mutating func updateCoverage(
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
-        isInSync = replica.partitions.behindCount == 0 && replica.recoveringCount == 0
+        updateSyncState(replica)
         var current = JournalCoverage()
         for partition in Partition.all {
             current[partition] = interval(of: partition, context, replica)

@@ -28,16 +28,23 @@ struct ChangeRouter {
     }
 
     private static let maxQueued = 4096
-    /// The number of entries that all scans together examine in one step.
-    private static let scanBudget = 8192
+    /// The number of entries that all readers together examine in one step.
+    private static let readBudget = 8192
+    /// The number of entries, plus their offers to readers, at which routing yields to clients.
+    private static let routeBudget = 65_536
 
     private var readers: [Reader] = []
     /// The prefixes of the readers; nil after these have changed.
     private var trie: PrefixTrie?
     /// The offset of the first entry that has not been routed.
     private var routed: UInt64 = 0
-    /// The index of the reader that is served first, so that all get a part of the scan budget.
+    /// The head of the journal when `route` last ran.
+    private var target: UInt64 = 0
+    /// The index of the reader that is served first, so that all get a part of the budget.
     private var turn = 0
+
+    /// Whether `route` has left entries for lack of budget.
+    var isBehind: Bool { routed < target }
 
     /// Adds a subscription and sends its first batch.
     mutating func add(
@@ -57,41 +64,44 @@ struct ChangeRouter {
         trie = nil
     }
 
-    /// Queues the new entries for the readers that select them.
+    /// Queues new entries for the readers that select them.
     mutating func route(_ journal: ChangeJournal) {
-        defer { routed = journal.head }
-        guard !readers.isEmpty else { return }
-        // A burst is left to the scans, whose work per step is bounded.
-        guard routed >= journal.oldest, journal.head - routed <= Self.maxQueued else {
+        target = journal.head
+        guard !readers.isEmpty, !hasLostEntries(journal) else {
             for reader in readers { reader.scan = reader.scan ?? max(routed, reader.joinedAt) }
+            routed = target
             return
         }
         let readers = readers
         let trie = trie ?? PrefixTrie(readers.map(\.subscription.filter.keyPrefixes))
         self.trie = trie
-        for offset in routed..<journal.head {
-            let entry = journal[offset]
+        var budget = Self.routeBudget
+        while isBehind, budget > 0 {
+            let entry = journal[routed]
+            (routed, budget) = (routed + 1, budget - 1)
             guard entry.kind != .flush else {
                 for reader in readers { reader.offer(entry) }
                 continue
             }
             trie.containsOwner(ofPrefixOf: entry.key) {
                 readers[$0].offer(entry)
+                budget -= 1
                 return false
             }
         }
     }
 
-    /// Sends the batches that are due. Returns whether a scan is unfinished for lack of budget.
+    /// Sends the batches that are due. Returns whether a reader has to wait for lack of budget.
     mutating func serve(
         _ source: ActiveJournal, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) -> Bool {
-        var budget = Self.scanBudget
+        var budget = Self.readBudget
         var nextTurn: Int?
         for count in readers.indices {
             let index = (turn + count) % readers.count
             let (reader, subscription) = (readers[index], readers[index].subscription)
-            subscription.awaitsStep = reader.hasBacklog
+            subscription.awaitsStep =
+                reader.hasBacklog || isAtHead(reader) && !subscription.hasReportedHead
             guard subscription.hasCredit else { continue }
             var entries: [JournalBatchMessage.Entry] = []
             if reader.hasBacklog, subscription.canSend(context) {
@@ -99,14 +109,17 @@ struct ChangeRouter {
                 if budget == 0, nextTurn == nil { nextTurn = index + 1 }
             }
             if !entries.isEmpty
-                || subscription.needsProgress(
-                    isAtHead: !reader.hasBacklog, now: context.now.instant)
+                || subscription.needsProgress(isAtHead: isAtHead(reader), now: context.now.instant)
             {
                 send(entries, to: reader, source, &context)
             }
         }
         turn = nextTurn ?? turn
         return nextTurn != nil
+    }
+
+    private func isAtHead(_ reader: Reader) -> Bool {
+        !reader.hasBacklog && max(routed, reader.joinedAt) >= target
     }
 
     /// Returns the entries of the reader's next batch, and advances it past them.
@@ -117,11 +130,11 @@ struct ChangeRouter {
         skipTrimmedEntries(of: reader, journal)
         let subscription = reader.subscription
         var (entries, bytes): ([JournalBatchMessage.Entry], Int) = ([], 0)
-        while entries.count < subscription.maxEntries, bytes < subscription.maxBytes {
+        while entries.count < subscription.maxEntries, bytes < subscription.maxBytes, budget > 0 {
             let entry: ChangeJournal.Entry
             if let offset = reader.queue.popFirst() {
-                entry = journal[offset]
-            } else if let offset = reader.scan, offset < journal.head, budget > 0 {
+                (entry, budget) = (journal[offset], budget - 1)
+            } else if let offset = reader.scan, offset < journal.head {
                 (entry, reader.scan, budget) = (journal[offset], offset + 1, budget - 1)
                 guard subscription.filter.admits(entry) else { continue }
             } else {
@@ -153,7 +166,7 @@ struct ChangeRouter {
         let journal = source.entries
         skipTrimmedEntries(of: reader, journal)
         let offset = reader.queue.first ?? reader.scan ?? max(routed, reader.joinedAt)
-        var batch = JournalBatchMessage(entries: entries, isAtHead: !reader.hasBacklog)
+        var batch = JournalBatchMessage(entries: entries, isAtHead: isAtHead(reader))
         (batch.reached.offset, batch.reachedTime) = (offset, journal.time(at: offset))
         reader.subscription.awaitsStep = reader.hasBacklog
         reader.subscription.send(batch, from: source, &context)

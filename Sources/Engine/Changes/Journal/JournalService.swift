@@ -11,6 +11,9 @@ struct JournalService {
     static let maxFollowers = 1024
     /// The shortest time between two passes over new entries, which keeps batches large under load.
     private static let passInterval = ChangeMatchTask.minInterval
+    /// The number of entries that one lookup may have to index. A journal of the default size has
+    /// fewer, and is indexed only on demand.
+    private static let maxUnindexed: UInt64 = 1 << 20
 
     private(set) var journal: ActiveJournal?
     private(set) var subscriptions: [JournalSubscription.ID: JournalSubscription] = [:]
@@ -19,8 +22,6 @@ struct JournalService {
 
     private var activeUntil = Instant.start
     private var nextAnnouncement = Instant.start
-    /// The clocks at an activation that preceded the knowledge of the cluster time.
-    private var unverifiedStart: MonotonicAndWallTime?
     /// The head of the journal at the last pass, and the earliest time of the next pass.
     private var passedHead: UInt64 = 0
     private var nextPass = Instant.start
@@ -36,25 +37,32 @@ struct JournalService {
 
     /// Passes new entries to the subscriptions, and sends the batches that are due.
     mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        journal?.updateSyncState(replica)
         guard let journal, !subscriptions.isEmpty else { return }
         let (entries, now) = (journal.entries, context.now.instant)
-        let hasWork = entries.head != passedHead || followers.hasWork(entries)
+        let hasWork = entries.head != passedHead || hasPendingPass(entries)
         if hasWork && now >= nextPass || router.hasLostEntries(entries) {
             (passedHead, nextPass) = (entries.head, now + Self.passInterval)
             router.route(entries)
             followers.startTasks(entries, &context, replica)
         }
-        let isScanning = router.serve(journal, &context, replica)
+        let isReading = router.serve(journal, &context, replica)
         followers.serve(journal, &context)
-        let nextTask = followers.hasWork(entries) ? nextPass : .distantFuture
-        due = isScanning ? min(nextTask, now + .milliseconds(1)) : nextTask
+        due = hasPendingPass(entries) ? nextPass : .distantFuture
+        if isReading { due = min(due, now + .milliseconds(1)) }
+    }
+
+    /// Whether another pass is needed even if no entry is appended.
+    private func hasPendingPass(_ entries: ChangeJournal) -> Bool {
+        router.isBehind || followers.hasWork(entries)
     }
 
     /// Closes idle subscriptions, sends progress, and renews or ends the activation. Must be called
     /// every 100 ms.
     mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        guard journal != nil else { return }
-        restartIfTimeWasWrong(&context, &replica)
+        startIfRequested(&context, &replica)
+        guard let entries = journal?.entries else { return }
+        entries.updateIndex(leaving: Self.maxUnindexed)
         let limit = context.now.instant - context.timeouts.idleStream
         close(where: { !$0.hasCredit && $0.lastActivity <= limit }, &context)
         guard !subscriptions.isEmpty else {
@@ -80,22 +88,38 @@ struct JournalService {
 
 // Activation and retention.
 extension JournalService {
-    /// Activates the journal if it is off, and keeps it active for at least this long.
+    /// Keeps the journal active for at least this long, and starts it as soon as possible.
     mutating func activate(
         for time: Duration, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         activeUntil = max(activeUntil, context.now.instant + time)
-        guard journal == nil else { return }
+        startIfRequested(&context, &replica)
+    }
+
+    private mutating func startIfRequested(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard journal == nil, context.now.instant < activeUntil, Self.hasClusterTime(context)
+        else { return }
         journal = ActiveJournal(&context)
         replica.keyChanges.journal = journal?.entries
-        unverifiedStart = context.time.isKnown ? nil : context.now
-        passedHead = 0
+        (router, passedHead) = (ChangeRouter(), 0)
         context.log(.info, "journal-started")
     }
 
-    /// Sends the remaining time of the activation to a peer, if the journal is active.
+    /// Whether `context.now` is the cluster time. Readers compare the times of different journals,
+    /// so none may start under a wrong local clock.
+    private static func hasClusterTime(_ context: borrowing NodeContext) -> Bool {
+        guard context.time.isKnown else { return context.isSoleOwner }
+        // The time may have become known since the clock was read for this event.
+        var time = context.time
+        let error = time.corrected(context.now).wall - context.now.wall
+        return max(error, .zero - error) <= ClusterTime.tolerance
+    }
+
+    /// Sends the remaining time of the activation to a peer, if there is any.
     func announce(to peer: NodeID, _ context: inout NodeContext) {
-        guard journal != nil, activeUntil > context.now.instant,
+        guard activeUntil > context.now.instant,
             context.peers[peer]?.protocolVersion ?? 0 >= ProtocolVersion.rebalancing
         else { return }
         let message = JournalActivationMessage(remaining: activeUntil - context.now.instant)
@@ -113,21 +137,9 @@ extension JournalService {
     }
 
     private mutating func deactivate(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        close(where: { _ in true }, &context)
         context.metrics.journal.earlierEntries += journal?.entries.head ?? 0
         (journal, replica.keyChanges.journal) = (nil, nil)
         context.log(.info, "journal-stopped")
-    }
-
-    /// Replaces a journal that has taken its times from a wrong local clock. Readers see a hole.
-    private mutating func restartIfTimeWasWrong(
-        _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard context.time.isKnown, let start = unverifiedStart.take() else { return }
-        let error = (context.now.wall - start.wall) - (context.now.instant - start.instant)
-        guard max(error, .zero - error) > VersionClock.tolerance / 2 else { return }
-        deactivate(&context, &replica)
-        activate(for: .zero, &context, &replica)
     }
 }
 
@@ -146,7 +158,8 @@ extension JournalService {
         }
         renewActivation(&context, &replica)
         journal?.updateCoverage(context, replica)
-        guard let journal else { return }
+        // The coordinator subscribes again, and the cluster time takes only a round trip to learn.
+        guard let journal else { return reply(.closed, to: id, &context) }
         let subscription = JournalSubscription(id, message, now: context.now.instant)
         var offset = message.start == .head ? journal.entries.head : journal.entries.oldest
         if case .position(let position) = message.start {
@@ -172,7 +185,11 @@ extension JournalService {
         if subscription.awaitsStep { due = context.now.instant }
     }
 
-    mutating func record(_ reports: [ChangeMatchReport], _ context: inout NodeContext) {
+    mutating func record(
+        _ reports: [ChangeMatchReport], _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        journal?.updateSyncState(replica)
         guard let journal else { return }
         for report in reports {
             for failed in followers.record(report, journal.entries) {
