@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Writes the screenshots of the web console into docs/images. Run it with `make screenshots`.
 
-The cluster holds the repository's sources and documents, serves a light load and admits a node.
-GREPVINE_BINARY is the binary (default .build/release/grepvine).
+The cluster holds the documents below and those of the repository. It serves a light load and
+admits a node. GREPVINE_BINARY is the binary (default .build/release/grepvine).
 """
 
 import io
@@ -19,7 +19,32 @@ from playwright.sync_api import expect
 from support import ROOT, Cluster, Node, check, finish, free_ports, run_checks, wait_until
 from support.browser import chromium, console
 
-SCREEN = {"viewport": {"width": 1200, "height": 800}, "device_scale_factor": 2}
+EXISTING = {
+    "shop/config/payments.json": """{
+  "endpoint": "payments.internal:8443",
+  "timeout_ms": 800,
+  "retries": 2
+}""",
+    "shop/notes/agent-triage.md": """# Failed checkouts since the release
+Most of them timed out while the payment service restarted.
+Next: check whether a retry can charge a card twice.""",
+    "shop/runbooks/payments.md": """## Checkout cannot reach the payment service
+If the connection is refused, check that a replica is ready.
+Orders wait in the queue for ten minutes.""",
+}
+NEW = {
+    "shop/logs/checkout/48213": """INFO  order=48213 items=3 total=74.90
+WARN  order=48213 payment timed out after 800 ms, attempt 1 of 3
+INFO  order=48213 paid""",
+    "shop/logs/checkout/48220": """INFO  order=48220 items=1 total=12.50
+ERROR order=48220 connection refused by payments.internal:8443
+INFO  order=48220 queued for another attempt""",
+}
+
+
+def screen(height, theme):
+    viewport = {"width": 1200, "height": height}
+    return {"viewport": viewport, "device_scale_factor": 2, "color_scheme": theme}
 
 
 def save(page, name):
@@ -50,9 +75,14 @@ def main():
     with chromium() as browser, Cluster("--max-memory", "1g") as nodes:
         code, output = nodes[0].tool("load", "Sources", "docs", cwd=ROOT)
         check(code == 0, "the sources are loaded", output)
-        query = "?q=" + quote(r"read repairs?|hinted handoff") + "&prefix=Sources/Engine/"
-        with console(browser, nodes[0], query, **SCREEN) as page:
-            expect(page.locator("mark").first).to_be_visible()
+        for key, text in EXISTING.items():
+            nodes[0].request("PUT", f"/v1/keys/{key}", text)
+        query = "?q=" + quote("timed? ?out|refused") + "&prefix=shop/&follow=true&quorum=true"
+        with console(browser, nodes[0], query, **screen(870, "light")) as page:
+            expect(page.locator(".results .hit")).to_have_count(len(EXISTING))
+            for key, text in NEW.items():
+                nodes[1].request("PUT", f"/v1/keys/{key}", text)
+                expect(page.locator(".live")).to_contain_text(key)
             save(page, "search")
 
         nodes[0].tool("config", "set", "rebalance-bandwidth", "160k")
@@ -64,8 +94,7 @@ def main():
         load.start()
         try:
             fourth.start()
-            screen = {**SCREEN, "viewport": {"width": 1200, "height": 960}, "color_scheme": "dark"}
-            with console(browser, nodes[0], "?view=cluster", **screen) as page:
+            with console(browser, nodes[0], "?view=cluster", **screen(960, "dark")) as page:
                 curve = page.locator(".curve").first
                 wait_until("the charts are full", lambda: curve.get_attribute("d").count("L") > 11)
                 save(page, "cluster")

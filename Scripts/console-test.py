@@ -36,6 +36,18 @@ def shows(page, selector, expected, claim):
     check(True, claim)
 
 
+def open_streams(node):
+    metrics = node.request("GET", "/metrics")[2].decode()
+    return int(re.search(r"^grepvine_feed_streams\S* (\d+)$", metrics, re.M)[1])
+
+
+def set_hidden(page, is_hidden):
+    """Simulates a tab in the background. Headless Chromium never hides a page."""
+    page.evaluate("""(value) => {
+        Object.defineProperty(document, "hidden", { value, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange", { bubbles: true })); }""", is_hidden)
+
+
 def search(browser):
     with Cluster() as nodes, console(browser, nodes[0]) as page:
         shows(page, ".empty", "No documents", "an empty cluster says how to load documents")
@@ -71,6 +83,14 @@ def search(browser):
             shows(page, ".hit h2", keys, f"a page starts at {keys[0]}")
             page.get_by_role("button", name=button).click()
         shows(page, ".hit h2", pages[1], "Previous returns to the page before")
+
+        store(nodes[0], {"one": "".join(f"row {n}\n" for n in range(70))})
+        page.goto(f"{nodes[0].url}/ui/?q=row")
+        page.get_by_role("button", name="Next").click()
+        rest = [f"row {n}" for n in range(50, 70)]
+        shows(page, ".match code", rest, "a page continues in the middle of a document")
+        page.reload()
+        shows(page, ".match code", rest, "the address holds the page")
 
         held, cancelled = [], []
         page.route("**/v1/grep?pattern=slow*", lambda route: held.append(route))
@@ -126,9 +146,19 @@ def documents(browser):
             page.goto(f"{nodes[0].url}/ui/?key={key}")
             shows(page, ".empty", text, f"an {key} value")
 
+        store(nodes[0], {"k" * 60_000: "huge key"})
+        page.goto(f"{nodes[0].url}/ui/?q=huge")
+        shows(page, ".hit h2", ["k" * 250 + "…" + "k" * 250], "a very long key is shortened")
+        for query, text in [("key_bytes=%3Cb%3E", "Invalid address"), ("key=..", "cannot be shown"),
+                            ("key=../../metrics", "No such key"), ("q=a&cursor=x", "cursor"),
+                            ("key=long&line=-1&from=1e99&context=x", "Lines 1–500")]:
+            page.goto(f"{nodes[0].url}/ui/?{query}")
+            shows(page, "main", text, f"the address ?{query} is harmless")
+
         line = f"markup {HTML} ‹U+202E›␛"
         for query, text in [("prefix=html/", "html/<img"), (f"q={quote(HTML)}&literal=true", line),
-                            (f"key={quote('html/' + HTML)}", line)]:
+                            (f"key={quote('html/' + HTML)}", line),
+                            (f"prefix={quote(HTML)}", f"No key begins with {HTML}")]:
             page.goto(f"{nodes[0].url}/ui/?{query}")
             shows(page, "main", text, f"HTML is shown as text after ?{query[:6]}")
             check(page.locator("main img, main script").count() == 0, "and makes no element")
@@ -151,19 +181,37 @@ def follow(browser):
             store(nodes[2], {"log/new": "error 2"})
             shows(page, ".live .match code", ["error 2"], "a new version replaces the earlier one")
 
+            set_hidden(page, True)
+            wait_until("a hidden tab has closed its stream", lambda: open_streams(nodes[0]) == 0)
+            store(nodes[2], {"log/new": "error while hidden"})
+            set_hidden(page, False)
+            shows(page, ".live .match code", ["error while hidden"], "a hidden tab catches up")
+
             nodes[0].kill()
             shows(page, ".live", "Reconnecting", "the page notices that its node has died")
             store(nodes[1], {"log/missed": "error 3"})
             nodes[0].start()
-            shows(page, ".live .match code", ["error 3", "error 2"], "it resumes from its cursor")
+            shows(page, ".live .match code", ["error 3", "error while hidden"],
+                  "it resumes from its cursor")
 
             store(nodes[1], {f"log/{n}": "error\n" * 30 for n in range(1000)})
-            shows(page, ".live", "1,003 matching writes", "a burst is counted")
-            sizes = page.locator(".live .hit").count(), page.locator(".live .line").count()
-            check(sizes == (50, 1000), "and the page keeps a bounded part of it", sizes)
-            with page.expect_event("requestfailed", lambda request: "follow=true" in request.url):
-                page.get_by_role("switch", name="Follow").uncheck()
-            shows(page, ".live .hit", [], "the switch ends the stream")
+            shows(page, ".live", "1,004 matching writes", "a burst is counted")
+            shows(page, ".live .hit .note", [re.compile("first 10 lines")] * 50,
+                  "and the page keeps a bounded part of it")
+
+            for pattern in ["e", "er", "err("]:
+                page.fill("#pattern", pattern)
+                page.keyboard.press("Enter")
+            shows(page, "#summary", "Invalid pattern", "an invalid pattern is not followed")
+            wait_until("earlier patterns have no stream", lambda: open_streams(nodes[0]) == 0)
+            page.fill("#pattern", "error")
+            for leave in [page.get_by_role("link", name="Cluster").click,
+                          page.get_by_role("switch", name="Follow").uncheck]:
+                expect(page.locator(".live")).to_contain_text("Following")
+                check(open_streams(nodes[0]) == 1, "a page that follows has one stream")
+                leave()
+                wait_until("the stream has ended", lambda: open_streams(nodes[0]) == 0)
+                page.go_back()
 
 
 def cluster(browser):
@@ -182,10 +230,11 @@ def cluster(browser):
         shows(page, ".subject", "delete <b>", "a job is listed")
 
         seed = ["--seeds", f"127.0.0.1:{nodes[0].rpc}", "--gossip-preset", "local"]
-        fourth = Node("n4", free_ports(3), seed)
+        fourth = Node("<img src=n4>", free_ports(3), seed)
         try:
             fourth.start()
             shows(page, ".members tr:has-text('n4')", "joining", "a node joins")
+            shows(page, ".members", fourth.name, "HTML in its name is shown as text")
             shows(page, ".rebalance", "of 768 moves done", "the moves show their progress")
             expect(page.locator(".band.moving").first).to_be_attached()
             nodes[0].tool("config", "set", "rebalance-bandwidth", "1g")
@@ -197,6 +246,7 @@ def cluster(browser):
         shows(page, ".legend dd", ["256", "768", "0", "0"], "its partitions lack a replica")
         shows(page, ".title", "Unhealthy", "the cluster is unhealthy")
         expect(page.locator(".arc.down").first).to_be_attached()
+        expect(page.locator("main img")).to_have_count(0)
 
         nodes[2].kill()
         shows(page, ".legend .minority dd", re.compile("[1-9]"), "a second death costs quorums")
@@ -206,7 +256,7 @@ def cluster(browser):
         page.get_by_role("link", name="Cluster").click()
         expect(page.locator(".title")).to_contain_text("Unhealthy")
         nodes[0].kill()
-        shows(page, ".notice", "The figures are from", "the page marks figures that are outdated")
+        shows(page, "main", "The figures are from", "the page marks figures that are outdated")
 
 
 def login(browser):

@@ -11,6 +11,8 @@ export const session = {
   },
   /** Shows the login form, with the reason if a token was refused. Set by main.js. */
   onLoginNeeded: null,
+  /** Offers a login after a request was not permitted. Set by main.js. */
+  onRefusal: null,
 };
 
 /** A problem document or an error record. The status is 0 if there was no such response. */
@@ -28,7 +30,8 @@ export const disconnected = (detail = "the node that serves this page does not a
 /** Percent-encodes text or bytes. Keys need not be UTF-8. */
 export function encode(value) {
   if (!(value instanceof Uint8Array)) return encodeURIComponent(String(value).toWellFormed());
-  return Array.from(value, (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+  return String.fromCharCode(...value).replace(/[^\w.~-]/g,
+    (character) => `%${character.charCodeAt(0).toString(16).padStart(2, "0")}`);
 }
 
 /** Returns `?a=1&b=2`, without the parameters that are null, false or empty. */
@@ -68,6 +71,7 @@ export async function request(path, { accept = [], ...options }) {
     session.token = null;
     session.onLoginNeeded(reason);
   }
+  if (error.status === 403) session.onRefusal();
   throw error;
 }
 
@@ -112,4 +116,10 @@ export function pause(milliseconds, signal) {
     const timer = setTimeout(finish, signal.aborted ? 0 : milliseconds);
     signal.addEventListener("abort", finish);
   });
+}
+
+export async function untilVisible() {
+  while (document.hidden) {
+    await new Promise((resolve) => addEventListener("visibilitychange", resolve, { once: true }));
+  }
 }

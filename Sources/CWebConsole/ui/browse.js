@@ -4,7 +4,7 @@ import { emptyState, h, svg } from "./dom.js";
 import { count } from "./format.js";
 import { addressOf } from "./query.js";
 import { scopeHint } from "./results.js";
-import { Key, bytesOf, display } from "./text.js";
+import { Key, bytesOf, decode, shorten } from "./text.js";
 
 const shapes = {
   folder: "M1.75 3.25h4.25l1.5 1.75h6.75v7.75h-12.5z",
@@ -23,12 +23,12 @@ export async function browse(query, cursor, signal) {
   const page = await getJSON(`keys${queryString(parameters)}`, signal);
   // The form cannot hold a prefix that is not UTF-8, so such a folder has no link.
   const folders = page.prefixes.map(({ prefix, prefix_bytes }) =>
-    entry("folder", display(bytesOf(prefix, prefix_bytes)),
+    entry("folder", shorten(decode(bytesOf(prefix, prefix_bytes))),
       prefix && addressOf({ ...query, prefix })));
   const keys = page.keys.map((record) => new Key(record))
     .map((key) => entry("key", key.label(), addressOf(query, key.parameters)));
   if (!folders.length && !keys.length && !page.cursor && !cursor) {
-    const advice = query.prefix ? `No key begins with ${query.prefix}`
+    const advice = query.prefix ? ["No key begins with ", h("code", query.prefix)]
       : ["To store the files of a directory, run ", h("code", "grepvine load DIRECTORY")];
     return { content: emptyState("No documents", advice, ".", scopeHint()) };
   }

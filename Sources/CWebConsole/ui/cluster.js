@@ -1,5 +1,5 @@
 // The cluster view. It polls the status, the topology and the jobs while the tab is visible.
-import { getJSON, pause } from "./api.js";
+import { getJSON, pause, untilVisible } from "./api.js";
 import { badge, fill, h, notice, patch, setTitle } from "./dom.js";
 import { count, sentence, timeOfDay } from "./format.js";
 import { jobTable, memberTable, moveList } from "./tables.js";
@@ -18,18 +18,17 @@ class Source {
   async poll(onChange, signal) {
     // Permissions rarely change, and every refusal is written to the audit log.
     while (!signal.aborted && this.error?.status !== 403) {
-      if (!document.hidden) {
-        try {
-          const limited = AbortSignal.any([signal, AbortSignal.timeout(timeout)]);
-          const report = await getJSON(this.path, limited);
-          Object.assign(this, { report, error: null, time: new Date() });
-        } catch (error) {
-          this.error = error;
-          if (error.status === 403) this.report = null;
-        }
-        if (!signal.aborted) onChange(this);
+      try {
+        const limited = AbortSignal.any([signal, AbortSignal.timeout(timeout)]);
+        const report = await getJSON(this.path, limited);
+        Object.assign(this, { report, error: null, time: new Date() });
+      } catch (error) {
+        this.error = error;
+        if (error.status === 403) this.report = null;
       }
+      if (!signal.aborted) onChange(this);
       await pause(pollDelay, signal);
+      await untilVisible();
     }
   }
 
@@ -67,13 +66,12 @@ class ClusterView {
 
   constructor(root, signal) {
     const { title, notices, tiles, ring, members, moves, jobs } = this.parts;
-    this.panels = h(".panels", ring, h(".column", members, moves, jobs));
-    fill(root, title, notices, tiles, this.panels);
+    fill(root, title, notices, tiles, h(".panels", ring, h(".column", members, moves, jobs)));
     // Pointing at a member's row or at one of its arcs emphasises its replicas.
-    this.panels.addEventListener("pointerover", ({ target }) => {
+    root.addEventListener("pointerover", ({ target }) => {
       this.chosen = target.closest("[data-member]")?.dataset.member;
       this.emphasise();
-    });
+    }, { signal });
     this.draw();
     for (const source of [this.status, this.topology, this.jobs]) {
       source.poll((changed) => {

@@ -1,14 +1,15 @@
 // The document view: one page of a value as lines or as a hex dump, with its metadata.
 import { encode, getJSON, request } from "./api.js";
 import { badge, emptyState, errorNotice, fill, h, notice, setTitle } from "./dom.js";
-import { duration, number, sentence, size } from "./format.js";
+import { duration, number, sentence, size, visible } from "./format.js";
 import { addressOf, readQuery } from "./query.js";
-import { Key, highlight } from "./text.js";
+import { Excerpt, Key } from "./text.js";
 import * as value from "./value.js";
 
-const maxLineBytes = 4000;
+const maxLineBytes = 64 << 10;
 /** The lines that a page shows before the line that the address names. */
 const leadingLines = 100;
+const maxMarkingTime = 5000;
 
 const fact = (name, ...content) => h("div", h("dt", name), h("dd", content));
 const equal = (a, b) => a.length === b.length && a.every((byte, index) => byte === b[index]);
@@ -52,7 +53,9 @@ class DocumentView {
       else await this.showLines(head);
       const target = this.body.querySelector(".target");
       const isBelow = target?.getBoundingClientRect().bottom > innerHeight;
-      if (isBelow) (target.querySelector("mark") ?? target).scrollIntoView({ block: "center" });
+      if (isBelow) {
+        (target.querySelector("mark") ?? target.firstChild).scrollIntoView({ block: "center" });
+      }
     } catch (error) {
       const absent = emptyState("No such key", "It may have been deleted, or have expired.");
       fill(this.body, error.status === 404 ? absent : errorNotice(error, () => this.load()));
@@ -88,7 +91,7 @@ class DocumentView {
       // With this type, the browser can only save the value, and never shows it as a page.
       const file = new Blob([await response.arrayBuffer()], { type: "application/octet-stream" });
       const href = URL.createObjectURL(file);
-      h("a", { href, download: this.key.name.split("/").at(-1) || "value" }).click();
+      h("a", { href, download: visible(this.key.name).split("/").at(-1) || "value" }).click();
       setTimeout(() => URL.revokeObjectURL(href), 10_000);
     } catch (error) {
       this.body.prepend(errorNotice(error));
@@ -138,7 +141,7 @@ class DocumentView {
     const warning = await this.markMatches(lines, first, last);
     const rows = lines.map(({ number: line, bytes, matches = [], isPartial }) =>
       h(`.line.${line === target.line ? "target" : ""}`, h("span.number", line),
-        h("code", highlight(bytes, matches, maxLineBytes),
+        h("code", new Excerpt(bytes, matches, maxLineBytes).nodes(),
           isPartial && h("span.omitted", "and more"))));
     const caption = !lines.length ? `The document has no line ${number(first)}`
       : `${collection ? "Elements" : "Lines"} ${number(first)}–${number(last)}`
@@ -151,8 +154,11 @@ class DocumentView {
   /** Adds the matches of the query to the lines. Returns a notice if the search fails. */
   async markMatches(lines, first, last) {
     if (!this.query.q || !lines.length) return null;
+    // The grep also returns all matches before this page, and those can be millions.
+    const deadline = AbortSignal.timeout(maxMarkingTime);
     try {
-      for (const match of await value.readMatches(this.key, this.query, first, last, this.signal)) {
+      const limited = AbortSignal.any([this.signal, deadline]);
+      for await (const match of value.readMatches(this.key, this.query, first, last, limited)) {
         const line = lines.find(({ number }) => number === match.number);
         // The value may have changed between the two requests.
         if (line?.isPartial || (line && equal(line.bytes, match.bytes))) {
@@ -161,7 +167,8 @@ class DocumentView {
       }
       return null;
     } catch (error) {
-      return notice("warning", "Matches are not marked.", sentence(error.message));
+      const cause = deadline.aborted ? "the search took too long" : error.message;
+      return notice("warning", "Some matches may not be marked.", sentence(cause));
     }
   }
 }

@@ -1,9 +1,10 @@
-// Construction of elements. Strings always become text nodes, so no data is parsed as markup.
-import { session } from "./api.js";
-import { sentence } from "./format.js";
+// Construction of elements. Strings always become text nodes with their control characters made
+// visible, so no data is parsed as markup or reorders the text around it.
+import { sentence, visible } from "./format.js";
 
 const isPresent = (value) => (value ?? false) !== false;
-const flatten = (children) => children.flat(Infinity).filter(isPresent);
+const flatten = (children) => children.flat(Infinity).filter(isPresent)
+  .map((child) => (child instanceof Node ? child : new Text(visible(String(child)))));
 
 function build(create, selector, rest) {
   const [tag, ...classes] = selector.split(".");
@@ -31,7 +32,7 @@ export const fill = (element, ...children) => element.replaceChildren(...flatten
  * the selection and scroll positions survive a refresh. Event listeners are not copied.
  */
 export function patch(element, ...children) {
-  const wanted = flatten(children).map((child) => (child.nodeType ? child : new Text(child)));
+  const wanted = flatten(children);
   wanted.forEach((next, index) => {
     const old = element.childNodes[index];
     if (!old) return element.append(next);
@@ -52,20 +53,15 @@ export const badge = (tone, text) => h(`span.badge.${tone}`, text);
 export const notice = (tone, title, ...text) =>
   h(`p.notice.${tone}`, h("strong", title), " ", text);
 
-/** The notice for a failed request, with a button that may help. */
+/** The notice for a failed request, with a button that calls `retry` if that may help. */
 export function errorNotice(error, retry) {
-  const button = (text, onclick) => h("button", { type: "button", onclick }, text);
-  if (error.status !== 403) {
-    const again = retry && button("Try again", retry);
-    return notice("bad", "The request failed.", sentence(error.message), again);
-  }
-  const label = session.token ? "Use another token" : "Log in";
-  return notice("warning", "Not permitted.", sentence(error.message),
-    button(label, () => session.onLoginNeeded(null)));
+  if (error.status === 403) return notice("warning", "Not permitted.", sentence(error.message));
+  const again = retry && h("button", { type: "button", onclick: retry }, "Try again");
+  return notice("bad", "The request failed.", sentence(error.message), again);
 }
 
 export const emptyState = (title, ...text) => h(".empty", h("h2", title), h("p", text));
 
 export function setTitle(text) {
-  document.title = text ? `${text} · Grepvine` : "Grepvine";
+  document.title = text ? `${visible(text)} · Grepvine` : "Grepvine";
 }

@@ -1,20 +1,21 @@
 // The matches that are written while the page is open, newest first (docs/changes.md).
-import { disconnected, pause, records } from "./api.js";
+import { disconnected, pause, records, untilVisible } from "./api.js";
 import { badge, errorNotice, fill, h, notice, patch } from "./dom.js";
-import { count, number, timeOfDay } from "./format.js";
+import { count, number, timeOfDay, timeOfVersion } from "./format.js";
 import { grepPath } from "./query.js";
-import { documentCard } from "./results.js";
+import { documentCard, hitOf } from "./results.js";
 import { Key } from "./text.js";
 
 const maxDocuments = 50;
-const maxLines = 20;
+/** The matching lines that are shown of each document. */
+const maxLines = 10;
 const maxNotices = 3;
 const drawDelay = 100;
 /** The node sends a checkpoint about every second, so this much silence means a lost connection. */
 const maxSilence = 10_000;
 
 const gapReasons = {
-  trimmed: "this page fell too far behind",
+  trimmed: "this page fell too far behind, or was paused for too long",
   lost: "their owners restarted or left",
   unsearched: "some documents could not be searched",
 };
@@ -44,11 +45,12 @@ class LiveList {
     this.notices.children[maxNotices]?.remove();
   }
 
-  add(hit) {
-    const id = Key.idOf(hit);
+  add(record) {
+    const { version, line } = record;
+    const id = Key.idOf(record);
     let entry = this.documents.get(id);
-    if (entry?.version !== hit.version) {
-      entry = { version: hit.version, hits: [], omitted: 0, lastLine: 0, time: new Date() };
+    if (!entry || entry.version < version) {
+      entry = { key: new Key(record), version, hits: [], matches: 0 };
       this.documents.delete(id);
       this.documents.set(id, entry);
       const [oldest] = this.documents.keys();
@@ -56,19 +58,19 @@ class LiveList {
       this.total += 1;
     }
     // The lines after the last checkpoint come again after a reconnection.
-    if (hit.line <= entry.lastLine) return;
-    if (entry.hits.length < maxLines) entry.hits.push(hit);
-    else entry.omitted += 1;
-    Object.assign(entry, { lastLine: hit.line, card: null });
+    if (version < entry.version || line <= entry.hits.at(-1)?.line) return;
+    if (record.type === "match") entry.matches += 1;
+    if (entry.matches <= maxLines) entry.hits.push(hitOf(record));
+    entry.card = null;
     this.timer ??= setTimeout(() => this.draw(), drawDelay);
   }
 
   draw() {
     this.timer = null;
     const cards = [...this.documents.values()].map((entry) => {
-      const omitted = entry.omitted > 0 && `${count(entry.omitted, "more line")} · `;
+      const extent = entry.matches > maxLines && `first ${maxLines} lines · `;
       return (entry.card ??=
-        documentCard(entry.hits, this.query, [omitted, timeOfDay(entry.time)]));
+        documentCard(entry.key, entry.hits, this.query, [extent, timeOfVersion(entry.version)]));
     });
     // Cards that stay are not touched, so they keep the focus and the selection.
     for (const card of [...this.cards.children]) if (!cards.includes(card)) card.remove();
@@ -94,10 +96,14 @@ class LiveList {
   }
 }
 
-/** A stream that has ended is always resumed; the response to that says whether it can be. */
+/** Whether to reconnect. A stream that ended has the status 0; a lasting cause then gets a 4xx. */
 const isTemporary = (error) => [0, 408, 429, 502, 503, 504].includes(error.status);
 
-/** Yields the records of one connection. Throws when it ends or falls silent. */
+/**
+ * Yields the records of one connection. Throws when it ends or falls silent, and returns at a
+ * checkpoint while the tab is hidden. A browser opens at most six connections to a node, so
+ * streams of hidden tabs would block the requests of the visible one.
+ */
 async function* connection(path, signal) {
   const silent = new AbortController();
   let heard = performance.now();
@@ -108,6 +114,7 @@ async function* connection(path, signal) {
     for await (const record of records(path, AbortSignal.any([signal, silent.signal]))) {
       heard = performance.now();
       yield record;
+      if (document.hidden && record.type === "checkpoint") return;
     }
     throw disconnected();
   } finally {
@@ -125,13 +132,16 @@ export async function follow(root, query, onStart, signal) {
   let [cursor, failures] = [null, 0];
   while (!signal.aborted) {
     try {
-      const path = grepPath(query, { follow: true, cursor, existing: !cursor && "false" });
+      const path = grepPath(query,
+        { follow: true, cursor, existing: !cursor && "false", max: maxLines + 1 });
       for await (const record of connection(path, signal)) {
         list.take(record);
         if (record.type !== "checkpoint") continue;
         if (!cursor) onStart();
         [cursor, failures] = [record.cursor, 0];
       }
+      list.setState("neutral", "Paused");
+      await untilVisible();
     } catch (error) {
       if (signal.aborted) return;
       if (!cursor && failures === 0) onStart();

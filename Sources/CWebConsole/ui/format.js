@@ -1,4 +1,4 @@
-// Text forms of numbers, sizes and times.
+// Text forms of numbers, sizes, times and messages.
 
 export const number = (value) => value.toLocaleString("en");
 
@@ -20,6 +20,20 @@ export function duration(milliseconds) {
 }
 
 export const timeOfDay = (date = new Date()) => date.toLocaleTimeString("en-GB");
+
+/** Returns the time of a write. Its version begins with 48 bits of milliseconds in hexadecimal. */
+export const timeOfVersion = (version) => timeOfDay(new Date(parseInt(version.slice(0, 12), 16)));
+
+/** Control characters other than the tab, and characters that reorder or break a line. */
+const invisible = /[\0-\x08\x0a-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;
+
+/** Replaces invisible characters by symbols. */
+export const visible = (text) =>
+  text.replace(invisible, (character) => {
+    const code = character.charCodeAt(0);
+    if (code < 0x20) return String.fromCharCode(0x2400 + code);
+    return `‹U+${code.toString(16).toUpperCase().padStart(4, "0")}›`;
+  });
 
 /** Turns a message of the node into a sentence. */
 export const sentence = (text) =>

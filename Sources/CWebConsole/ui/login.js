@@ -41,6 +41,6 @@ export function showLogin(root, reason, onLogin, signal) {
     !isSecureContext && notice("warning", "This connection is not encrypted.",
       "The token would cross the network in plaintext."),
     alert, h("label", { for: "token" }, "Token"), input, button,
-    h("p.note", "The token stays in this tab until you close it or log out.")));
+    h("p.note", "Only this tab keeps the token. Log out to remove it.")));
   input.focus();
 }

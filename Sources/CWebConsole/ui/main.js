@@ -8,6 +8,7 @@ import { showSearch } from "./search.js";
 const main = document.querySelector("main");
 const searchTab = document.getElementById("search-tab");
 const clusterTab = document.getElementById("cluster-tab");
+const logIn = document.getElementById("log-in");
 const logOut = document.getElementById("log-out");
 let current = new AbortController();
 
@@ -15,6 +16,7 @@ let current = new AbortController();
 function show(view) {
   current.abort();
   current = new AbortController();
+  logIn.hidden = true;
   logOut.hidden = !session.token;
   main.replaceChildren();
   main.focus({ preventScroll: true });
@@ -54,6 +56,8 @@ function focusSearch(event) {
 }
 
 session.onLoginNeeded = (reason) => show((signal) => showLogin(main, reason, route, signal));
+session.onRefusal = () => (logIn.hidden = Boolean(session.token));
+logIn.addEventListener("click", () => session.onLoginNeeded(null));
 logOut.addEventListener("click", () => {
   session.token = null;
   route();

@@ -3,7 +3,7 @@ import { disconnected, records, session } from "./api.js";
 import { badge, emptyState, h, notice } from "./dom.js";
 import { count, number, size } from "./format.js";
 import { addressOf, grepPath } from "./query.js";
-import { Key, bytesOf, highlight } from "./text.js";
+import { Excerpt, Key, bytesOf } from "./text.js";
 
 const pageLimits = { limit: 50, maxreplybytes: 1 << 20 };
 const maxLineBytes = 400;
@@ -16,23 +16,26 @@ const reasons = {
   stale: "their replicas lack recent writes",
 };
 
+/** Reduces a record of the type match or context to the part that a card shows. */
+export const hitOf = ({ type, line, offset, text, bytes, matches }) => ({
+  type, line, offset: offset + (matches[0]?.[0] ?? 0),
+  excerpt: new Excerpt(bytesOf(text, bytes), matches, maxLineBytes),
+});
+
 function lineRow(hit, key, query) {
   const isMatch = hit.type === "match";
-  const offset = hit.offset + (hit.matches[0]?.[0] ?? 0);
   const link = h(`a.number.${isMatch ? "stop" : ""}`, {
-    href: addressOf(query, { ...key.parameters, line: hit.line, offset }),
+    href: addressOf(query, { ...key.parameters, line: hit.line, offset: hit.offset }),
     tabindex: !isMatch && -1,
     "aria-label": `${key.name}, line ${hit.line}`,
   }, hit.line);
   // The text is outside the link, so that it can be selected.
   const onclick = () => getSelection().isCollapsed && link.click();
-  const text = highlight(bytesOf(hit.text, hit.bytes), hit.matches, maxLineBytes);
-  return h(`.line.${hit.type}`, link, h("code", { onclick }, text));
+  return h(`.line.${hit.type}`, link, h("code", { onclick }, hit.excerpt.nodes()));
 }
 
 /** Returns the card for the lines of one document, with a note in its heading. */
-export function documentCard(hits, query, note) {
-  const key = new Key(hits[0]);
+export function documentCard(key, hits, query, note) {
   const rows = hits.map((hit, index) => {
     const row = lineRow(hit, key, query);
     const isApart = index > 0 && hit.line > hits[index - 1].line + 1;
@@ -71,20 +74,27 @@ export async function search(query, cursor, signal) {
   const documents = [];
   let summary;
   for await (const record of records(path, signal)) {
-    if (record.type === "summary") summary = record;
-    else if (Key.idOf(documents.at(-1)?.[0] ?? {}) !== Key.idOf(record)) documents.push([record]);
-    else documents.at(-1).push(record);
+    if (record.type === "summary") {
+      summary = record;
+      continue;
+    }
+    if (documents.at(-1)?.key.id !== Key.idOf(record)) {
+      documents.push({ key: new Key(record), hits: [] });
+    }
+    documents.at(-1).hits.push(hitOf(record));
   }
   if (!summary) throw disconnected("the response ended before the search did");
-  const cards = documents.map((hits) =>
-    documentCard(hits, query, count(hits.filter((hit) => hit.type === "match").length, "line")));
-  const place = query.prefix ? `No document below ${query.prefix}` : "No document";
+  const cards = documents.map(({ key, hits }) => {
+    const lines = hits.filter((hit) => hit.type === "match").length;
+    return documentCard(key, hits, query, count(lines, "line"));
+  });
+  const place = ["No document", query.prefix && [" below ", h("code", query.prefix)]];
   const isEmpty = summary.complete && !cards.length && !cursor;
   return {
     summary: summaryLine(summary, query, Boolean(cursor)),
     content: [
       !summary.complete && incompleteNotice(summary),
-      isEmpty && emptyState("No matches", `${place} matches the pattern.`, scopeHint()),
+      isEmpty && emptyState("No matches", place, " matches the pattern.", scopeHint()),
       cards,
     ],
     next: summary.cursor,

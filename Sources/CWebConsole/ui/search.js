@@ -123,7 +123,10 @@ class SearchView {
   async turnTo(cursor, trail) {
     this.cursor = cursor;
     history.pushState({ trail }, "", addressOf(this.query, { cursor }));
-    await this.load();
+    const loaded = this.load();
+    const { signal } = this.loading;
+    await loaded;
+    if (signal.aborted) return;
     this.results.querySelector("a.stop")?.focus({ preventScroll: true });
     scrollTo(0, 0);
   }

@@ -2,7 +2,7 @@
 import { badge, h, notice } from "./dom.js";
 import { count, duration, number, rate, size } from "./format.js";
 import { colourOf } from "./ring.js";
-import { bytesOf, display } from "./text.js";
+import { shorten } from "./text.js";
 
 const maxJobs = 10;
 const maxMoveRows = 12;
@@ -82,7 +82,7 @@ export function jobTable(jobs) {
   const isRunning = ({ state }) => state === "running";
   const rows = jobs.toReversed().sort((a, b) => isRunning(b) - isRunning(a)).slice(0, maxJobs)
     .map((job) => h("tr",
-      h("th.subject", { scope: "row" }, `${job.kind} `, h("code", display(bytesOf(job.subject))),
+      h("th.subject", { scope: "row" }, `${job.kind} `, h("code", shorten(job.subject)),
         h("span.note", `${job.id} · ${job.owner}`)),
       h("td", stateBadge(job.state),
         job.errors.length > 0 && h("span.note", job.errors[0].message)),

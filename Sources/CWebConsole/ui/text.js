@@ -4,9 +4,8 @@ import { size } from "./format.js";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-/** Control characters other than the tab, and characters that reorder or break a line. */
-const invisible = /[\0-\x08\x0a-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069]/g;
 const maxMarks = 100;
+const maxNameLength = 500;
 
 /** Returns the bytes of a JSON member that is either text or Base64. */
 export const bytesOf = (text, base64) =>
@@ -14,20 +13,17 @@ export const bytesOf = (text, base64) =>
     ? encoder.encode(text)
     : Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
 
-/** Decodes bytes for display. Invisible characters are replaced by visible symbols. */
-export function display(bytes) {
-  return decoder.decode(bytes).replace(invisible, (character) => {
-    const code = character.charCodeAt(0);
-    if (code < 0x20) return String.fromCharCode(0x2400 + code);
-    return `‹U+${code.toString(16).toUpperCase().padStart(4, "0")}›`;
-  });
-}
+export const decode = (bytes) => decoder.decode(bytes);
+
+/** Leaves out the middle of a long key or prefix. */
+export const shorten = (name) => name.length <= maxNameLength ? name
+  : `${name.slice(0, maxNameLength / 2)}…${name.slice(-maxNameLength / 2)}`;
 
 /** A key, from any object with the member `key` or `key_bytes`. */
 export class Key {
   constructor({ key, key_bytes }) {
     this.bytes = bytesOf(key, key_bytes);
-    this.name = display(this.bytes);
+    this.name = shorten(decode(this.bytes));
     /** The parameters that name the key in an address of the console. */
     this.parameters = { key, key_bytes };
     this.id = Key.idOf(this.parameters);
@@ -53,24 +49,33 @@ function boundary(bytes, offset) {
 }
 
 /**
- * Returns the nodes of a line with its matches marked. `matches` has ranges of bytes. A line of
- * more than `limit` bytes is cut to that many around its first match.
+ * The part of a line that is shown. A line of more than `limit` bytes is cut to that many around
+ * its first match. `matches` has ranges of bytes. An excerpt does not retain the line.
  */
-export function highlight(bytes, matches, limit) {
-  const length = bytes.length - (bytes.at(-1) === 0x0d ? 1 : 0);
-  const first = matches[0]?.[0] ?? 0;
-  const start = boundary(bytes, Math.max(0, Math.min(first - (limit >> 2), length - limit)));
-  const end = boundary(bytes, Math.min(length, start + limit));
-  const omitted = (bytes) => bytes > 0 && h("span.omitted", `${size(bytes)} omitted`);
-  const nodes = [omitted(start)];
-  let position = start;
-  for (const match of matches.slice(0, maxMarks)) {
-    const from = Math.max(position, boundary(bytes, match[0]));
-    const to = Math.min(end, boundary(bytes, match[1]));
-    if (from >= to) continue;
-    nodes.push(display(bytes.subarray(position, from)));
-    nodes.push(h("mark", display(bytes.subarray(from, to))));
-    position = to;
+export class Excerpt {
+  /** Texts that are alternately outside and inside a match. */
+  parts = [];
+
+  constructor(bytes, matches, limit) {
+    const length = bytes.length - (bytes.at(-1) === 0x0d ? 1 : 0);
+    const first = matches[0]?.[0] ?? 0;
+    const start = boundary(bytes, Math.max(0, Math.min(first - (limit >> 2), length - limit)));
+    const end = boundary(bytes, Math.min(length, start + limit));
+    let position = start;
+    for (const match of matches.slice(0, maxMarks)) {
+      const from = Math.max(position, boundary(bytes, match[0]));
+      const to = Math.min(end, boundary(bytes, match[1]));
+      if (from >= to) continue;
+      this.parts.push(decode(bytes.subarray(position, from)), decode(bytes.subarray(from, to)));
+      position = to;
+    }
+    this.parts.push(decode(bytes.subarray(position, end)));
+    [this.before, this.after] = [start, length - end];
   }
-  return [...nodes, display(bytes.subarray(position, end)), omitted(length - end)];
+
+  nodes() {
+    const omitted = (bytes) => bytes > 0 && h("span.omitted", `${size(bytes)} omitted`);
+    const parts = this.parts.map((text, index) => (index % 2 ? h("mark", text) : text));
+    return [omitted(this.before), parts, omitted(this.after)];
+  }
 }

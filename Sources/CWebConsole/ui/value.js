@@ -55,25 +55,32 @@ export async function readLines(key, first, signal) {
   return { lines, total, hasMore: first + lines.length <= total };
 }
 
-/** Returns the lines of one key that match a query and have a number from `first` to `last`. */
-export async function readMatches(key, query, first, last, signal) {
+/** Yields the lines of one key that match a query and have a number from `first` to `last`. */
+export async function* readMatches(key, query, first, last, signal) {
   // The key precedes all other keys of which it is a prefix.
   const path = grepPath({ ...query, prefix: key.bytes, context: 0 },
     { limit: last, consistency: query.quorum && "quorum" });
-  const lines = [];
+  let isFound = false;
   for await (const hit of records(path, signal)) {
-    if (hit.type === "summary" && !hit.complete && !lines.length) {
+    if (hit.type === "summary" && !hit.complete && !isFound) {
       throw new ApiError(0, "incomplete", `the search is incomplete: ${hit.reasons.join(", ")}`);
     }
-    if (Key.idOf(hit) !== key.id || hit.line > last) break;
+    if (Key.idOf(hit) !== key.id || hit.line > last) return;
+    isFound = true;
     if (hit.line < first) continue;
-    lines.push({ number: hit.line, bytes: bytesOf(hit.text, hit.bytes), matches: hit.matches });
+    yield { number: hit.line, bytes: bytesOf(hit.text, hit.bytes), matches: hit.matches };
   }
-  return lines;
 }
 
 /** Returns a page of a collection's elements. Over HTTP, only a grep can read them. */
 export async function readElements(key, first, query, signal) {
-  const lines = await readMatches(key, { ...query, q: "" }, first, first + linesPerPage, signal);
-  return { lines: lines.slice(0, linesPerPage), hasMore: lines.length > linesPerPage };
+  const lines = [];
+  let size = 0;
+  const elements = readMatches(key, { ...query, q: "" }, first, first + linesPerPage, signal);
+  for await (const element of elements) {
+    if (lines.length === linesPerPage || size >= maxTextBytes) return { lines, hasMore: true };
+    lines.push(element);
+    size += element.bytes.length;
+  }
+  return { lines, hasMore: false };
 }
