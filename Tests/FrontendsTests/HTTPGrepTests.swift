@@ -104,6 +104,17 @@ struct HTTPGrepTests {
         #expect(lines.first == expected)
     }
 
+    @Test(
+        "a record has at most 10,000 match ranges, and says if there are more",
+        arguments: [(10_000, "]}"), (10_001, #"],"matches_truncated":true}"#)])
+    func manyMatches(_ length: Int, _ end: String) throws {
+        let test = TestNode()
+        _ = TestRedisClient(test).call("SET", "k", String(repeating: "a", count: length))
+        let record = try #require(TestHTTPClient(test).get("/v1/grep?pattern=a").lines.first)
+        #expect(record.contains(#""matches":[[0,1],[1,2],"#))
+        #expect(record.hasSuffix("[9999,10000]" + end))
+    }
+
     @Test("HEAD returns the same status as GET and leaves no search running")
     func head() {
         let test = Self.node()

@@ -4,6 +4,10 @@ import GrepvineTransport
 /// Encodes grep hits as JSON Lines. Keys and lines that are not valid UTF-8 are written in Base64,
 /// as in ripgrep.
 struct GrepJSONLinesEncoder {
+    /// The maximum number of match ranges in a record. A record is written in one step, and the
+    /// ranges of `.` take 18 times the size of their line, which can exceed the limit on output.
+    static let maxMatches = 10_000
+
     private let output: GrepQuery.Output
     /// Whether each record has the version of its document, as in a followed grep.
     private let includesVersions: Bool
@@ -97,8 +101,20 @@ struct GrepJSONLinesEncoder {
         buffer.append(decimal: Int64(line.offset))
         Self.append(line.text, as: #","text":""#, orBase64: #","bytes":""#, to: &buffer)
         buffer.append(#","matches":"#)
-        buffer.append(json: line.matches)
+        if line.text.count >= Self.maxMatches, Self.exceedsLimit(line.matches) {
+            let pairs = line.matches.prefix(Self.maxMatches).map {
+                "[\($0.lowerBound),\($0.upperBound)]"
+            }
+            buffer.append(Array("[\(pairs.joined(separator: ","))]".utf8))
+            buffer.append(#","matches_truncated":true"#)
+        } else {
+            buffer.append(json: line.matches)
+        }
         buffer.append("}\n")
+    }
+
+    private static func exceedsLimit(_ matches: HitLineReader.Matches) -> Bool {
+        matches.dropFirst(maxMatches).contains { _ in true }
     }
 
     private func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
