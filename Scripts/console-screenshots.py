@@ -77,7 +77,7 @@ def main():
         check(code == 0, "the sources are loaded", output)
         for key, text in EXISTING.items():
             nodes[0].request("PUT", f"/v1/keys/{key}", text)
-        query = "?q=" + quote("timed? ?out|refused") + "&prefix=shop/&follow=true&quorum=true"
+        query = "?q=" + quote("timed? ?out|refused") + "&prefix=shop/&follow=true"
         with console(browser, nodes[0], query, **screen(870, "light")) as page:
             expect(page.locator(".results .hit")).to_have_count(len(EXISTING))
             for key, text in NEW.items():

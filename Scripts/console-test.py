@@ -131,7 +131,10 @@ def documents(browser):
         page.get_by_role("link", name="Next").click()
         shows(page, ".document header", "Lines 2,900–3,000", "its last page")
         open_match("distant")
-        shows(page, ".target code", "1.9 MiB omittedéé", "a line of 2 MB is cut around its match")
+        shows(page, ".target code", "1.8 MiB omittedéé", "a line of 2 MB is cut around its match")
+        store(nodes[0], {"dense": "z" * 5_000_000})
+        page.goto(f"{nodes[0].url}/ui/?q=.&prefix=dense")
+        shows(page, "mark", ["z" * 400], "a line with five million matches")
         open_match("wanted")
         shows(page, ".hex .target", "77 61 6e", "a binary value is a hex dump")
         with page.expect_download() as download:
@@ -253,6 +256,11 @@ def cluster(browser):
         page.goto(f"{nodes[0].url}/ui/?q=absent&quorum=true")
         shows(page, "#summary", "Incomplete", "a search at QUORUM is then incomplete")
         shows(page, ".results > *", [re.compile("Matches may be missing")], "and not called empty")
+        key = next(key for key in map(str, range(1024))
+                   if [nodes[0].request("GET", f"/v1/keys/{key}?consistency={level}")[0]
+                       for level in ("quorum", "one")] == [503, 200])
+        page.goto(f"{nodes[0].url}/ui/?key={key}")
+        shows(page, ".facts", "May be stale", "a document without a quorum is read at ONE")
         page.get_by_role("link", name="Cluster").click()
         expect(page.locator(".title")).to_contain_text("Unhealthy")
         nodes[0].kill()
@@ -303,6 +311,18 @@ def login(browser):
             shows(page, "main", "You were logged out", "revocation ends a stream and the login")
 
 
+def anonymous(browser):
+    with Cluster() as nodes:
+        admin = nodes[0].tool("token", "create", "--role", "admin")[1].strip()
+        redis.Redis(port=nodes[0].resp).execute_command("ACL", "SETUSER", "default", "-@admin")
+        with console(browser, nodes[0], "?view=cluster") as page:
+            shows(page, ".ring", "role admin", "an anonymous user may lack a permission")
+            page.get_by_role("button", name="Log in").click()
+            page.get_by_label("Token").fill(admin)
+            page.keyboard.press("Enter")
+            shows(page, ".legend .full", "1,024", "and can then log in")
+
+
 def access(browser):
     """The keyboard, the themes and a narrow screen."""
     with Cluster() as nodes:
@@ -334,7 +354,8 @@ def access(browser):
                 check(width <= 360, f"?{query[:14]} fits a screen of 360 pixels", width)
 
 
-checks = {body.__name__: body for body in [search, documents, follow, cluster, login, access]}
+checks = {body.__name__: body
+          for body in [search, documents, follow, cluster, login, anonymous, access]}
 names = sys.argv[1:] or list(checks)
 if not set(names) <= set(checks):
     sys.exit(f"usage: console-test.py [NAME...]; the names are {', '.join(checks)}")

@@ -2,7 +2,7 @@
 import { getJSON, queryString } from "./api.js";
 import { emptyState, h, svg } from "./dom.js";
 import { count } from "./format.js";
-import { addressOf } from "./query.js";
+import { addressOf, consistencyOf } from "./query.js";
 import { scopeHint } from "./results.js";
 import { Key, bytesOf, decode, shorten } from "./text.js";
 
@@ -19,7 +19,9 @@ function entry(kind, name, href) {
 
 /** Lists one page. Returns the nodes `summary` and `content`, and the cursor `next`. */
 export async function browse(query, cursor, signal) {
-  const parameters = { prefix: query.prefix, delimiter: "/", limit: 100, cursor };
+  const parameters = {
+    prefix: query.prefix, delimiter: "/", limit: 100, consistency: consistencyOf(query), cursor,
+  };
   const page = await getJSON(`keys${queryString(parameters)}`, signal);
   // The form cannot hold a prefix that is not UTF-8, so such a folder has no link.
   const folders = page.prefixes.map(({ prefix, prefix_bytes }) =>
@@ -32,7 +34,8 @@ export async function browse(query, cursor, signal) {
       : ["To store the files of a directory, run ", h("code", "grepvine load DIRECTORY")];
     return { content: emptyState("No documents", advice, ".", scopeHint()) };
   }
-  const found = `${count(folders.length, "folder")} and ${count(keys.length, "key")}`;
+  const found = [[folders.length, "folder"], [keys.length, "key"]].filter(([n]) => n > 0)
+    .map(([n, noun]) => count(n, noun)).join(" and ") || "No keys";
   return {
     summary: [
       h("span", found, page.cursor && " on this page"),

@@ -1,5 +1,5 @@
 // The document view: one page of a value as lines or as a hex dump, with its metadata.
-import { encode, getJSON, request } from "./api.js";
+import { encode, getJSON } from "./api.js";
 import { badge, emptyState, errorNotice, fill, h, notice, setTitle } from "./dom.js";
 import { duration, number, sentence, size, visible } from "./format.js";
 import { addressOf, readQuery } from "./query.js";
@@ -51,11 +51,9 @@ class DocumentView {
       if (head.size === 0) fill(this.body, emptyState("Empty value", "The value has no bytes."));
       else if (head.bytes?.includes(0)) await this.showBytes(head);
       else await this.showLines(head);
-      const target = this.body.querySelector(".target");
-      const isBelow = target?.getBoundingClientRect().bottom > innerHeight;
-      if (isBelow) {
-        (target.querySelector("mark") ?? target.firstChild).scrollIntoView({ block: "center" });
-      }
+      const target = this.body.querySelector(".target mark") ?? this.body.querySelector(".target");
+      const isBelow = target?.getBoundingClientRect().top > 0.9 * innerHeight;
+      if (isBelow) target.scrollIntoView({ block: "center" });
     } catch (error) {
       const absent = emptyState("No such key", "It may have been deleted, or have expired.");
       fill(this.body, error.status === 404 ? absent : errorNotice(error, () => this.load()));
@@ -87,7 +85,7 @@ class DocumentView {
 
   async download() {
     try {
-      const response = await request(value.valuePath(this.key), { signal: this.signal });
+      const response = await value.requestValue(this.key, {}, { signal: this.signal });
       // With this type, the browser can only save the value, and never shows it as a page.
       const file = new Blob([await response.arrayBuffer()], { type: "application/octet-stream" });
       const href = URL.createObjectURL(file);

@@ -18,6 +18,8 @@ export function readQuery(parameters) {
 export const addressOf = (query, further = {}) =>
   queryString({ ...query, context: query.context !== 1 && query.context, ...further }) || "./";
 
+export const consistencyOf = (query) => (query.quorum || query.follow ? "quorum" : "one");
+
 /** Returns the API path of a grep. An empty pattern matches every line. */
 export const grepPath = (query, further) =>
   "grep" + queryString({

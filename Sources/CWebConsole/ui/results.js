@@ -2,7 +2,7 @@
 import { disconnected, records, session } from "./api.js";
 import { badge, emptyState, h, notice } from "./dom.js";
 import { count, number, size } from "./format.js";
-import { addressOf, grepPath } from "./query.js";
+import { addressOf, consistencyOf, grepPath } from "./query.js";
 import { Excerpt, Key, bytesOf } from "./text.js";
 
 const pageLimits = { limit: 50, maxreplybytes: 1 << 20 };
@@ -60,7 +60,8 @@ function summaryLine(summary, query, isLaterPage) {
   return [
     summary.complete ? badge("good", "Complete") : badge("warning", "Incomplete"),
     h("span", query.follow && "Existing matches: ", found, extent),
-    h("span.note", `${size(summary.bytes_searched)} searched in ${number(summary.elapsed_ms)} ms`),
+    h("span.note", summary.bytes_searched > 0 && `${size(summary.bytes_searched)} searched in `,
+      `${number(summary.elapsed_ms)} ms`),
   ];
 }
 
@@ -69,8 +70,7 @@ export const scopeHint = () =>
 
 /** Runs a search. Returns the nodes `summary` and `content`, and the cursor `next`. */
 export async function search(query, cursor, signal) {
-  const consistency = query.quorum || query.follow ? "quorum" : "one";
-  const path = grepPath(query, { ...pageLimits, consistency, cursor });
+  const path = grepPath(query, { ...pageLimits, consistency: consistencyOf(query), cursor });
   const documents = [];
   let summary;
   for await (const record of records(path, signal)) {

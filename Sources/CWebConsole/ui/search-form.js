@@ -34,6 +34,7 @@ export function searchForm(query) {
         h("input", { ...plain, name: "prefix", value: query.prefix, placeholder: "all keys" })),
       select("context", "Context", query.context, lines),
       select("quorum", "Consistency", query.quorum, [[false, "ONE"], [true, "QUORUM"]]),
+      h("span.field.implied", "Consistency", h("span", "QUORUM")),
       h("label.switch", { title: "Show matches as they are written" },
         h("input", { type: "checkbox", role: "switch", name: "follow", checked: query.follow }),
         "Follow")));

@@ -62,11 +62,15 @@ export class Excerpt {
     const start = boundary(bytes, Math.max(0, Math.min(first - (limit >> 2), length - limit)));
     const end = boundary(bytes, Math.min(length, start + limit));
     let position = start;
-    for (const match of matches.slice(0, maxMarks)) {
+    for (const match of matches) {
       const from = Math.max(position, boundary(bytes, match[0]));
       const to = Math.min(end, boundary(bytes, match[1]));
+      if (from >= end || this.parts.length === 2 * maxMarks) break;
       if (from >= to) continue;
-      this.parts.push(decode(bytes.subarray(position, from)), decode(bytes.subarray(from, to)));
+      const text = decode(bytes.subarray(from, to));
+      // Adjacent matches share a mark.
+      if (from === position && this.parts.length) this.parts.push(this.parts.pop() + text);
+      else this.parts.push(decode(bytes.subarray(position, from)), text);
       position = to;
     }
     this.parts.push(decode(bytes.subarray(position, end)));

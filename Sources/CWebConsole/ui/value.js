@@ -1,21 +1,33 @@
 // Reads of the parts of one value. No read transfers more than a bounded part of a large value.
-import { ApiError, encode, errorOf, records, request } from "./api.js";
-import { grepPath } from "./query.js";
+import { ApiError, encode, errorOf, queryString, records, request } from "./api.js";
+import { consistencyOf, grepPath } from "./query.js";
 import { Key, bytesOf } from "./text.js";
 
 export const bytesPerPage = 4096;
 export const linesPerPage = 500;
 const maxTextBytes = 1 << 20;
 
-export const valuePath = (key) => `keys/${encode(key.bytes)}`;
 const bytesIn = async (response) =>
   new Uint8Array(response.ok ? await response.arrayBuffer() : 0);
 const totalIn = (response, header) => Number(response.headers.get(header).split("/")[1]);
 
+/** Requests a value at the node's default level, or at ONE if that level cannot be reached. */
+export async function requestValue(key, parameters, options) {
+  const attempt = (consistency) =>
+    request(`keys/${encode(key.bytes)}${queryString({ ...parameters, consistency })}`, options);
+  try {
+    return await attempt(null);
+  } catch (error) {
+    if (error.code !== "unavailable") throw error;
+    // One replica that lacks the key does not show that the key is absent.
+    return attempt("one").catch(() => Promise.reject(error));
+  }
+}
+
 /** Returns a value's metadata with one page of its bytes, or the kind of a collection. */
 export async function readBytes(key, offset, signal) {
   const headers = { range: `bytes=${offset}-${offset + bytesPerPage - 1}` };
-  const response = await request(valuePath(key), { signal, headers, accept: [409, 416] });
+  const response = await requestValue(key, {}, { signal, headers, accept: [409, 416] });
   if (response.status === 409) {
     const error = await errorOf(response);
     if (error.code !== "wrong-type") throw error;
@@ -38,7 +50,7 @@ export async function readBytes(key, offset, signal) {
  * after 1 MiB, and its last line is then marked `isPartial`.
  */
 export async function readLines(key, first, signal) {
-  const response = await request(`${valuePath(key)}?lines=${first}-${first + linesPerPage - 1}`, {
+  const response = await requestValue(key, { lines: `${first}-${first + linesPerPage - 1}` }, {
     signal, headers: { range: `bytes=0-${maxTextBytes - 1}` }, accept: [416],
   });
   const bytes = await bytesIn(response);
@@ -59,7 +71,7 @@ export async function readLines(key, first, signal) {
 export async function* readMatches(key, query, first, last, signal) {
   // The key precedes all other keys of which it is a prefix.
   const path = grepPath({ ...query, prefix: key.bytes, context: 0 },
-    { limit: last, consistency: query.quorum && "quorum" });
+    { limit: last, consistency: consistencyOf(query) });
   let isFound = false;
   for await (const hit of records(path, signal)) {
     if (hit.type === "summary" && !hit.complete && !isFound) {
