@@ -52,7 +52,8 @@ def search(browser):
     with Cluster() as nodes, console(browser, nodes[0]) as page:
         shows(page, ".empty", "No documents", "an empty cluster says how to load documents")
         store(nodes[1], {
-            "notes/a": "before\nnaïve 😀 Needle, needles\nafter\n", "other/b": "a needle a.c abc",
+            "notes/a": "before\nnaïve 😀 Needle, needles\nafter\n",
+            "other/b": "a needle a.c abc",
             **{f"many/{n:03}": f"item {n}" for n in range(120)}})
         page.locator("#pattern").press_sequentially("needle")
         shows(page, "mark", ["Needle", "needle", "needle"], "matches after non-ASCII are marked")

@@ -9,7 +9,7 @@ export const session = {
     if (value) sessionStorage.setItem("token", value);
     else sessionStorage.removeItem("token");
   },
-  /** Shows the login form, with the reason if a token was refused. Set by main.js. */
+  /** Shows the login form, given whether a token was refused. Set by main.js. */
   onLoginNeeded: null,
   /** Offers a login after a request was not permitted. Set by main.js. */
   onRefusal: null,
@@ -67,9 +67,9 @@ export async function request(path, { accept = [], ...options }) {
   if (response.ok || accept.includes(response.status)) return response;
   const error = await errorOf(response);
   if (error.status === 401 && !options.signal.aborted) {
-    const reason = session.token && error.message;
+    const wasRefused = Boolean(session.token);
     session.token = null;
-    session.onLoginNeeded(reason);
+    session.onLoginNeeded(wasRefused);
   }
   if (error.status === 403) session.onRefusal();
   throw error;

@@ -7,15 +7,16 @@ async function verify(token, signal) {
   if (!/^[!-~]+$/.test(token)) throw new Error("a token has only ASCII characters, and no spaces");
   // This path needs valid credentials, but no permission.
   const response = await send("openapi.json", { signal, token });
+  if (response.status === 401) throw new Error("the token is wrong, expired or revoked");
   if (!response.ok) throw await errorOf(response);
 }
 
-/** Shows the form, with the reason why the last token was refused. Calls `onLogin` on success. */
-export function showLogin(root, reason, onLogin, signal) {
+/** Shows the form, and says if the last token was refused. Calls `onLogin` on success. */
+export function showLogin(root, wasRefused, onLogin, signal) {
   const input = h("input", { id: "token", type: "password", required: true, autocomplete: "off" });
   const button = h("button.primary", "Log in");
   const alert = h("div", { role: "alert" },
-    reason && notice("warning", "You were logged out.", sentence(reason)));
+    wasRefused && notice("warning", "You were logged out.", "The token is no longer valid."));
 
   async function onsubmit(event) {
     event.preventDefault();

@@ -55,9 +55,9 @@ function focusSearch(event) {
   document.getElementById("pattern")?.select();
 }
 
-session.onLoginNeeded = (reason) => show((signal) => showLogin(main, reason, route, signal));
+session.onLoginNeeded = (wasRefused) => show((signal) => showLogin(main, wasRefused, route, signal));
 session.onRefusal = () => (logIn.hidden = Boolean(session.token));
-logIn.addEventListener("click", () => session.onLoginNeeded(null));
+logIn.addEventListener("click", () => session.onLoginNeeded(false));
 logOut.addEventListener("click", () => {
   session.token = null;
   route();
