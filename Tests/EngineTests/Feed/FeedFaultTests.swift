@@ -198,6 +198,20 @@ struct FeedFaultTests {
         #expect(reader.lines == ["gap trimmed", "set a"])
     }
 
+    @Test("a journal that is first read after it was trimmed has not been lost")
+    func trimmedBeforeEnrolment() {
+        let feed = FeedCluster(owners: [1]) { $0.limits.maxJournalMemory = 1 << 20 }
+        feed.close(feed.open())
+        feed.disconnect(1)
+        let reader = feed.open { $0.prefix = Array("a".utf8) }
+        feed.run(for: .seconds(1))
+        let padding = String(repeating: "k", count: 30_000)
+        for index in 0..<100 { feed.store("\(padding)\(index)", "v", feed.nextVersion, on: [1]) }
+        feed.reconnect(1)
+        feed.run(for: .seconds(1))
+        #expect(reader.lines == ["gap trimmed"])
+    }
+
     @Test("existing keys without a quorum are a gap")
     func unsearched() {
         let feed = FeedCluster { $0.timeouts.operation = .milliseconds(500) }

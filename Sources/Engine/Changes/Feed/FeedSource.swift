@@ -130,7 +130,7 @@ extension FeedSource {
                 node: node,
                 position: JournalPosition(journal: batch.reached.journal, offset: batch.oldest),
                 since: since + .milliseconds(1), priorClock: min(clock, bound),
-                wasTrimmed: isSameJournal || progress != nil && hasLapsed)
+                wasTrimmed: isSameJournal || batch.oldest > 0 || progress != nil && hasLapsed)
             if !isSameJournal { coverage = batch.coverage }
             journal = nil
         }
