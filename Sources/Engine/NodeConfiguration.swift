@@ -186,6 +186,14 @@ public struct NodeConfiguration: Sendable {
         case cachedOwnWrites
         /// Every batch of invalidations drops all keys, so unchanged keys do not stay cached.
         case needlessInvalidations
+        /// A stream of changes does not record what it has delivered (violates F2).
+        case forgottenDeliveries
+        /// A stream of changes drops the versions that are older than itself (violates F3).
+        case droppedLateChanges
+        /// A stream of changes passes a gap without reporting it (violates F4).
+        case silentGaps
+        /// A stream of changes reports a gap for a hole in any one journal.
+        case needlessGaps
     }
 
     /// Selects the peers to which message bodies above about 1 KiB are sent compressed.

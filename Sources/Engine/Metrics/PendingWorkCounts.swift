@@ -25,6 +25,8 @@ package struct PendingWorkCounts: Hashable, Sendable {
     package var grepStreams = 0
     /// Change feeds and followed greps that this node is coordinating.
     package var changeStreams = 0
+    /// Change feeds and followed greps that read this node's journal.
+    package var journalSubscriptions = 0
     /// Searches of this node's own data.
     package var searches = 0
     package var keyspaceQueries = 0
@@ -47,6 +49,7 @@ extension Node {
         work.tombstoneGCRounds = tombstoneGC.inProgressCount
         work.grepStreams = greps.streams.count
         work.changeStreams = feeds.count
+        work.journalSubscriptions = journalService.subscriptions.count
         work.searches = greps.localSearches.count
         work.keyspaceQueries = keyspaceQueries.pending.count + keyspaceQueries.statistics.count
         return work

@@ -175,9 +175,9 @@ extension Simulator {
 
     private func checkRelease() {
         suspendFollowers()
-        wait(until: "the streams and subscriptions to be released", atMost: 70) { simulator in
+        wait(until: "the streams and subscriptions to be released", atMost: 10) { simulator in
             simulator.machines.compactMap(\.process).allSatisfy {
-                $0.node.pendingWork.changeStreams == 0
+                $0.node.pendingWork.changeStreams + $0.node.pendingWork.journalSubscriptions == 0
             }
         }
     }

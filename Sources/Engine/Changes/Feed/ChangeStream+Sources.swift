@@ -141,6 +141,7 @@ extension ChangeStream {
         review.missingPartitions = missing.count
         guard skipped > 0 else { return }
         review.earliest = frontier.earliest
+        guard context.configuration.plantedBug != .silentGaps else { return }
         emit(
             .gap(GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: skipped)), &context)
     }

@@ -78,6 +78,8 @@ extension ChangeStream {
             if !candidate.isUnsearched { earlier[candidate.fingerprint] = rank }
             if candidate.source == nil || delivered.isComplete(for: rank.version) {
                 prepare(candidate, context)
+            } else if context.configuration.plantedBug == .droppedLateChanges {
+                candidate.stage = .dropped
             } else {
                 candidate.stage = .inspecting
             }
@@ -99,6 +101,9 @@ extension ChangeStream {
         switch item.content {
         case .batchStart(let batch, let clock):
             if let index { begin(batch, clock: clock, at: index, in: topology, context) }
+            if batch.followsHole, context.configuration.plantedBug == .needlessGaps {
+                emit(.gap(GrepvineGap(reason: .lost, partitions: 1)), &context)
+            }
         case .batchEnd(let batch):
             guard let index else { break }
             if batch.isAtHead, !sources[index].hasReachedHead { review.due = .start }
@@ -127,7 +132,8 @@ extension ChangeStream {
     private func deliver(_ candidate: FeedCandidate, _ context: inout NodeContext) {
         let rank = StateRank(candidate.state, countsExpiry: countsExpiry)
         if candidate.source != nil || delivered.isSparse
-            || start - rank.version.clock.wall < Self.recentAge
+            || start - rank.version.clock.wall < Self.recentAge,
+            context.configuration.plantedBug != .forgottenDeliveries
         {
             delivered.insert(rank, of: candidate.fingerprint)
         }
