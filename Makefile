@@ -171,7 +171,7 @@ tracing-test: release ## export spans to MLflow, to otel-tui if installed, and t
 
 http-test: release ## check the HTTP API with real programs; ONLY=NAME selects one
 	@Scripts/install-packages.sh syslog-ng-core syslog-ng-mod-http
-	@Scripts/install-packages.sh python3-venv ccache gcc
+	@Scripts/install-packages.sh python3-venv ccache curl gcc
 	python3 -m venv .build/http-venv
 	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5 sccache==0.16.0
 	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/http-venv/bin/python -B Scripts/http-test $(ONLY)

@@ -151,7 +151,7 @@ struct HTTPChangesTests {
         #expect(TestHTTPClient(test).post("/v1/jobs", job).status == 400)
     }
 
-    @Test("a reader that does not read holds a bounded buffer, and then gets every change")
+    @Test("a reader that is behind for minutes holds a bounded buffer, and gets every change")
     func backpressure() {
         let reader = StreamReader(TestNode(), "/v1/changes?values")
         for number in 0..<30 { reader.set("k\(number)", String(repeating: "v", count: 100_000)) }
@@ -160,7 +160,12 @@ struct HTTPChangesTests {
             reader.http.test.advance(.milliseconds(50))
         }
         #expect((1 << 20..<5 << 18).contains(reader.http.bufferedBytes))
-        reader.wait()
+        for _ in 0..<130 {
+            reader.http.test.advance(.seconds(1))
+            reader.http.proceed()
+        }
+        reader.wait(.seconds(2))
+        #expect(!reader.hasEnded)
         #expect(reader.response.lines.count { $0.hasPrefix(#"{"type":"change""#) } == 30)
     }
 

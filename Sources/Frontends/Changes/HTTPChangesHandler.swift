@@ -62,7 +62,11 @@ struct HTTPChangesHandler: HTTPHandler {
     ) throws(HTTPProblem) {
         guard case .changes(let batch) = response else { throw HTTPProblem(unexpected: response) }
         (stream, isAwaitingBatch) = (batch.stream, false)
-        if call.status == nil { beginResponse(&call, &output) }
+        if call.status == nil {
+            // A slow reader can take minutes for a batch. The server disconnects one that stalls.
+            node.keepStreamOpen(batch.stream, of: call.caller.session)
+            beginResponse(&call, &output)
+        }
         let changes = batch.events.count { if case .change = $0 { true } else { false } }
         // A cursor cannot point into a batch, so one that exceeds the limit is left for the next
         // request. No batch is larger than the whole limit.

@@ -329,6 +329,10 @@ extension Server {
             } else if let hungUp = session.lingeringSince, now.instant - hungUp > Self.lingerTimeout
             {
                 closeSession(session)
+            } else if session.stalledOutput != nil {
+                // Linux reports a socket as writable only when a third of its buffer is free, which
+                // can be over a megabyte. A write finds the progress of a slower reader.
+                markDirty(session)
             } else if session.connection.input.isEmpty, session.connection.output.isEmpty {
                 session.shrink()
             }

@@ -49,6 +49,8 @@ final class ChangeStream {
     var hasCursor: Bool
     /// The failure with which the next poll is answered, after which the stream is closed.
     var failure: Failure?
+    /// False if the front end detects a reader that has stopped, and closes the stream itself.
+    var expiresWhenIdle = true
     private var poll: (request: RequestID, due: Instant)?
     private var lastReply: (at: Instant, isCaughtUp: Bool, missingPartitions: Int)
 
@@ -81,7 +83,8 @@ final class ChangeStream {
     }
 
     func isIdle(_ context: borrowing NodeContext) -> Bool {
-        poll == nil && context.now.instant - lastReply.at >= context.timeouts.idleStream
+        expiresWhenIdle && poll == nil
+            && context.now.instant - lastReply.at >= context.timeouts.idleStream
     }
 
     /// Registers the reader's request for the next batch. An earlier one is answered first.

@@ -70,6 +70,10 @@ struct FeedCoordinator {
         context.reply(.changes(batch), to: request)
     }
 
+    func keepOpen(_ id: UInt64, of session: UInt64) {
+        stream(id, of: session)?.expiresWhenIdle = false
+    }
+
     mutating func closeStreams(of session: UInt64, _ context: inout NodeContext) {
         for case let stream? in slots where stream.session == session { close(stream, &context) }
     }

@@ -15,6 +15,12 @@ extension Node {
         feeds.open(query, id, &context)
     }
 
+    /// Exempts a stream from the idle timeout. It then lasts until it is cancelled or its session
+    /// is closed.
+    package func keepStreamOpen(_ stream: UInt64, of session: UInt64) {
+        feeds.keepOpen(stream, of: session)
+    }
+
     /// Runs the streams that have work. Any that is left makes the node wake immediately.
     @inline(never)
     mutating func stepFeeds() {
