@@ -8,6 +8,7 @@ import sys
 from support import Cluster, check, run
 
 CONFIGURATION = pathlib.Path(__file__).resolve().with_name("schemathesis.toml")
+HOOKS = CONFIGURATION.with_name("schemathesis_hooks.py")
 
 
 def main():
@@ -25,7 +26,8 @@ def main():
             "run", f"{node.url}/v1/openapi.json", "--checks", "all",
             "--header", f"Authorization: Bearer {token}",
             "--seed", os.environ.get("SEED", "1"),
-            "--max-examples", os.environ.get("EXAMPLES", "100"), timeout=1800)
+            "--max-examples", os.environ.get("EXAMPLES", "100"), timeout=1800,
+            env=dict(os.environ, SCHEMATHESIS_HOOKS=str(HOOKS)))
         check(code == 0, "schemathesis finds no violation", output)
         print(output.strip().splitlines()[-1])
         check(all(each.is_ready() for each in nodes), "all nodes are still ready")
