@@ -87,11 +87,8 @@ extension Client {
     package func statistics(
         of prefix: [UInt8], timeout: Duration? = nil
     ) async throws(Failure) -> PrefixStatistics {
-        guard prefix.count <= Key.maxLength else {
-            throw Failure(
-                .tooLarge, "the prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
-        }
-        return try await send(.statistics(of: prefix), at: nil, timeout: timeout)
+        try Key.checkPrefix(prefix)
+        return try await sendVersion8(.statistics(of: prefix), at: nil, timeout: timeout)
     }
 
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,
@@ -150,5 +147,13 @@ extension Client {
             key: currentKey,
             cipher: AuthenticatedCipher(currentKey), nonce: KeyringEnvelope.randomNonce())
         return try await send(.keyring(.change(envelope)), at: address, timeout: timeout)
+    }
+}
+
+extension Key {
+    /// Throws `tooLarge` for a prefix that is longer than any key.
+    static func checkPrefix(_ prefix: [UInt8]) throws(Failure) {
+        guard prefix.count > maxLength else { return }
+        throw Failure(.tooLarge, "the prefix is \(prefix.count) bytes, the limit is \(maxLength)")
     }
 }

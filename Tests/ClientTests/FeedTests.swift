@@ -178,6 +178,17 @@ struct FeedTests {
         #expect(starts(requests) == [.now, .cursor("c1")])
     }
 
+    @Test("a query that no node could decode is refused with the reason")
+    func tooLarge() async {
+        let client = Client(ClientConfiguration(seeds: []))
+        let feed = client.changes(prefix: String(repeating: "p", count: Key.maxLength + 1))
+        #expect(await thrown { try await feed.collected() }?.code == .tooLarge)
+        var query = GrepQuery("x")
+        query.filter.globs = Array(repeating: "*", count: 65)
+        let followed = client.follow(query)
+        #expect(await thrown { try await followed.collected() }?.code == .tooLarge)
+    }
+
     @Test("a followed grep with a limit is refused")
     func followedLimit() async {
         var query = GrepQuery("x")

@@ -51,6 +51,10 @@ extension ClusterTests {
                 let head = try await ServerProcess.run(
                     "/bin/sh", ["-c", pipeline, binary] + servers[1])
                 #expect(head.output == "before:needle\n")
+                let full = try await ServerProcess.run(
+                    "/bin/sh",
+                    ["-c", #""$0" watch --existing "$@" >/dev/full"#, binary] + servers[1])
+                #expect(full.code == 2 && full.output.contains("cannot write"))
                 let resumed = try await ServerProcess.run(
                     binary, ["watch", "--once", "--cursor", cursor] + servers[2])
                 #expect(resumed.code == 0 && !resumed.output.contains("before"))

@@ -33,7 +33,7 @@ package final class FeedReader {
     /// - Parameter maxUpdates: The number of changes or hits after which the caller stops reading.
     ///   The batch has no more than these, and its cursor, if any, does not pass later ones.
     package func next(maxUpdates: Int = .max) async throws -> ChangeBatch {
-        try query.grep?.checkFollowable()
+        try query.check()
         while true {
             try Task.checkCancellation()
             do {
@@ -115,7 +115,9 @@ package final class FeedReader {
         guard failover.retries(after: failure, from: node, at: SystemClock.instant()) else {
             guard failure.isUnknownRequest else { throw failure }
             throw Failure(
-                .notEnabled, "the node runs an older release, which has no change feed; upgrade it")
+                .notEnabled,
+                "\(node.map { "\($0)" } ?? "the node") runs an older release; the change feed"
+                    + " requires protocol version 8 on all members")
         }
         guard progress.canResume else {
             throw Failure(
@@ -153,14 +155,34 @@ extension ChangeBatch {
     }
 }
 
-extension GrepQuery {
-    /// Throws `badRequest` if the query has a property that applies only to a search that ends.
-    fileprivate func checkFollowable() throws(Failure) {
+extension ChangeQuery {
+    /// Throws if a node could not decode the query, or if its grep has a property that applies only
+    /// to a search that ends.
+    fileprivate func check() throws(Failure) {
+        try Key.checkPrefix(grep?.keyPrefix ?? prefix)
+        guard let grep else { return }
+        try grep.filter.checkSize()
         let properties = [
-            ("limit", limit != nil), ("cursor", cursor != nil), ("maxBytes", maxBytes != nil),
-            ("maxReplyBytes", maxReplyBytes != nil), ("atLeast", !atLeast.isEmpty),
+            ("limit", grep.limit != nil), ("cursor", grep.cursor != nil),
+            ("maxBytes", grep.maxBytes != nil), ("maxReplyBytes", grep.maxReplyBytes != nil),
+            ("atLeast", !grep.atLeast.isEmpty),
         ]
         guard let (name, _) = properties.first(where: \.1) else { return }
         throw Failure(.badRequest, "the query of a followed grep must not set \(name)")
+    }
+}
+
+extension DocumentFilter {
+    fileprivate func checkSize() throws(Failure) {
+        guard globs.count <= Self.maxGlobs else {
+            throw Failure(
+                .tooLarge, "the query has \(globs.count) globs, the limit is \(Self.maxGlobs)")
+        }
+        for text in globs + [jsonPath ?? ""] where text.utf8.count > Self.maxTextLength {
+            throw Failure(
+                .tooLarge,
+                "a glob or JSON path is \(text.utf8.count) bytes, the limit is"
+                    + " \(Self.maxTextLength)")
+        }
     }
 }

@@ -82,7 +82,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         while true {
             var batch = try await reader.next(maxUpdates: (options.limit ?? .max) - updates)
             updates += batch.events.count(where: \.isUpdate)
-            let isWritten = write(batch)
+            let isWritten = try write(batch)
             warn(about: batch)
             guard isWritten else { return .outputClosed }
             if batch.cursor != nil {
@@ -95,8 +95,8 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         }
     }
 
-    /// Prints and flushes a batch. Returns false if the output is closed.
-    private mutating func write(_ batch: ChangeBatch) -> Bool {
+    /// Prints and flushes a batch. Returns false if the reader of the output has closed it.
+    private mutating func write(_ batch: ChangeBatch) throws(CommandError) -> Bool {
         var bytes: [UInt8] = []
         for event in batch.events { printer?.print(event, to: &bytes) }
         // The checkpoints of an idle feed would push the changes off a terminal.
@@ -111,7 +111,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
                 missingPartitions: batch.missingPartitions)
         }
         console.output.write(bytes: bytes)
-        _ = console.output.flush()
+        guard console.output.flush() else { throw CommandError("cannot write to standard output") }
         // An idle feed writes nothing, so no write would find a closed pipe.
         return !console.output.isClosed && (printer == nil || !console.output.hasLostReader)
     }
