@@ -22,8 +22,7 @@ extension HTTPRoute {
                     200,
                     "JSON records of the types change, flush, gap, end_of_existing, checkpoint and"
                         + " error. The response does not end unless follow or limit says so.",
-                    content: [HTTPGrepHandler.contentType: .any]),
-                .problem(501, "A member does not support the change feed."),
+                    content: [HTTPGrepHandler.contentType: .any])
             ],
             handler: { call throws(HTTPProblem) in try HTTPChangesHandler(call) })
     ]

@@ -48,7 +48,6 @@ extension HTTPRoute {
                 + " the other records are those of /v1/changes.",
             content: [HTTPGrepHandler.contentType: .any]),
         .problem(413, "The pattern or the query is too large."),
-        .problem(501, "A member does not support follow."),
     ]
 }
 
