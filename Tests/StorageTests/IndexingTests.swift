@@ -142,7 +142,22 @@ struct IndexingTests {
         #expect(whileWriting == 0 && afterPause > 0)
     }
 
-    @Test("segments that are half dead are not indexed")
+    @Test("a segment with many dead records is indexed once they have stopped dying")
+    func settled() throws {
+        let store = TestStore(segmentSize: 1 << 14)
+        for number in 0..<1000 { store.merge(Self.record(number)) }
+        for number in stride(from: 0, to: 1000, by: 3) { store.merge(Self.record(number, 2, 100)) }
+        Self.advanceIdleTicks(store)
+        while let job = store.store.nextToIndex() {
+            #expect(store.attach(try Self.index(100, covering: job), to: job))
+        }
+        for _ in 0..<30 { store.store.tickIndexing() }
+        #expect(store.store.nextToIndex() == nil)
+        Self.advanceIdleTicks(store)
+        #expect(store.store.nextToIndex() != nil)
+    }
+
+    @Test("segments that have just become half dead are not indexed")
     func dying() throws {
         let store = TestStore(segmentSize: 1 << 14)
         for number in 0..<60 { store.merge(Self.record(number)) }

@@ -9,6 +9,10 @@ struct SegmentIndexingActivity {
     var stableTicks = 0
     /// The bytes of the segment overwritten in place since the previous call of `tickIndexing`.
     var overwritten = 0
+    /// The segment's dead bytes at the previous call of `tickIndexing`. `settledTicks` counts the
+    /// calls since they last grew quickly.
+    var lastDeadBytes = 0
+    var settledTicks = 0
     /// The size of the last index that was discarded for lack of memory; otherwise 0.
     var missingBytes = 0
 }
@@ -24,7 +28,7 @@ package struct SegmentIndexingJob: Sendable {
 /// The policy for which segments get a search index, and when.
 ///
 /// Indexing adds no cost to writes, because unindexed data is scanned. A segment is indexed only
-/// after it has been idle for a while, and not at all if much of it is dead: under heavy
+/// after it has been idle for a while, and not while its records are dying: under heavy
 /// overwriting, segments are freed before an index pays off. An index covers the records below the
 /// tail at build time, so the open segment can have one too, which is rebuilt as the segment grows.
 extension RecordStore {
@@ -33,7 +37,11 @@ extension RecordStore {
         compactor.recentBytes = compactor.recentBytes * 31 / 32
         for number in segments.states.indices where !segments.states[number].isFree {
             let tail = segments.states[number].tail
+            let dead = segments.states[number].deadBytes
             segments.update(number) { state in
+                let isSettled = dead - state.lastDeadBytes <= tail / Self.overwriteDivisor
+                state.settledTicks = isSettled ? state.settledTicks + 1 : 0
+                state.lastDeadBytes = dead
                 let isStable = state.overwritten <= tail / Self.overwriteDivisor
                 state.idleTicks = isStable && tail == state.lastTail ? state.idleTicks + 1 : 0
                 state.lastTail = tail
@@ -88,6 +96,9 @@ extension RecordStore {
     }
 
     private static let minIdleTicks = 10
+    /// The ticks after which a segment that is more than a quarter dead is indexed after all.
+    /// Compaction may never free it: it skips the open segment, and tolerates some dead space.
+    private static let minSettledTicks = 50
     /// A segment counts as stable enough to index if at most 1/1024 of it is overwritten per tick
     /// (about 100 ms). At that rate a search index is useful for about half a minute before a
     /// quarter of the segment has changed.
@@ -102,8 +113,10 @@ extension RecordStore {
     /// due for one.
     private func gain(of state: SegmentState) -> Int {
         let gain = state.tail - (state.searchIndex?.covered ?? 0)
-        guard state.holdsFullRecords, gain > 0, state.deadBytes * 4 <= state.tail else { return 0 }
         let indexing = state.indexing
+        let isDying =
+            state.deadBytes * 4 > state.tail && indexing.settledTicks < Self.minSettledTicks
+        guard state.holdsFullRecords, gain > 0, !isDying else { return 0 }
         let isIdle = indexing.idleTicks >= Self.minIdleTicks
         let isDue =
             state.isOpen
