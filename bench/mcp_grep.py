@@ -2,14 +2,16 @@
 """Compares a grep through MCP with loading all documents from Valkey and matching them in Python.
 
     make bench-mcp
-    make bench-mcp BENCH_FLAGS='--size 1024'
+    make bench-mcp BENCH_FLAGS='--size 16384'
 
-Both sides return the same keys, line numbers and lines. Grepvine runs at QUORUM on three nodes, and
-is called through the official client. Valkey is one server, read by redis-py with hiredis. The
-servers share one core, and the clients another. valkey-server must be on PATH.
+Both sides return the same keys, line numbers and lines. Grepvine is one node, or three nodes at
+QUORUM, and is called through the official client. Valkey is one server, read by redis-py with
+hiredis. The servers share one core, and the clients another. valkey-server must be on PATH.
 """
 
 import asyncio
+import collections
+import contextlib
 import itertools
 import random
 import re
@@ -27,7 +29,10 @@ from comparison import HOST, Failure, print_table, wait_until  # noqa: E402
 
 DOCUMENTS = 10_000
 GOAL = 50
-# Each query matches one line in ten documents.
+TRANSPORTS = ["stdio", "HTTP"]
+# A call without a pattern shows the cost of the client and the transport.
+REFUSED = "refused call"
+# Each query matches ten documents, with one line in each.
 QUERIES = {
     "literal": "deadline exceeded", "regular expression": r"ticket-\d{4} (failed|timed out)",
     "ignoring case": "(?i)rollback plan"}
@@ -65,7 +70,10 @@ def load(port, documents):
     with redis.Redis(HOST, port) as client:
         items = list(documents.items())
         for start in range(0, len(items), 200):
-            client.mset(dict(items[start:start + 200]))
+            pipeline = client.pipeline(transaction=False)
+            for key, value in items[start:start + 200]:
+                pipeline.set(key, value)
+            pipeline.execute()
 
 
 def scan_and_match(client, pattern):
@@ -91,43 +99,53 @@ async def grep(client, pattern):
 
 
 async def compare(rounds, valkey, node):
-    """Returns for each query the median seconds of Valkey, of stdio and of HTTP."""
+    """Returns the median seconds of each query and of a refused call, by way of searching."""
     command = mcp.StdioServerParameters(
         command=comparison.DEFAULT_BINARY, args=["mcp", "--server", f"{HOST}:{node.rpc}"])
-    times = {name: ([], [], []) for name in QUERIES}
+    times = collections.defaultdict(list)
+
+    @contextlib.contextmanager
+    def timed(*name):
+        start = time.perf_counter()
+        yield
+        times[name].append(time.perf_counter() - start)
+
     async with mcp.Client(command) as stdio, mcp.Client(f"http://{HOST}:{node.http}/mcp") as http:
         for _, (name, pattern) in itertools.product(range(rounds), QUERIES.items()):
-            start = time.perf_counter()
-            expected = scan_and_match(valkey, pattern)
-            times[name][0].append(time.perf_counter() - start)
-            for client, samples in list(zip((stdio, http), times[name][1:])) * 5:
-                start = time.perf_counter()
-                hits = await grep(client, pattern)
-                samples.append(time.perf_counter() - start)
-                if hits != expected or not hits:
-                    raise Failure(f"the results of {pattern} differ: {hits} and {expected}")
-    return {name: list(map(statistics.median, samples)) for name, samples in times.items()}
+            with timed(name, "Valkey"):
+                expected = scan_and_match(valkey, pattern)
+            for transport, client in zip(TRANSPORTS, (stdio, http)):
+                for _ in range(5):
+                    with timed(name, transport):
+                        hits = await grep(client, pattern)
+                    if hits != expected or not hits:
+                        raise Failure(f"the results of {pattern} differ: {hits} and {expected}")
+                with timed(REFUSED, transport):
+                    await client.call_tool("grep", {})
+    return {name: statistics.median(samples) for name, samples in times.items()}
 
 
 def measure(options, stack, goals):
     comparison.print_versions(options, comparison.first_line("valkey-server", "--version"))
     documents = make_documents(options.size)
-    cluster = comparison.start_nodes(stack, comparison.DEFAULT_BINARY, 3)
-    port = start_valkey(stack)
-    for each in (port, cluster.members[0].resp):
-        load(each, documents)
-    comparison.await_indexes(cluster)
-    valkey = stack.enter_context(redis.Redis(HOST, port))
-    rows = []
-    for name, (loaded, *greps) in asyncio.run(
-            compare(options.rounds, valkey, cluster.members[0])).items():
-        rows.append([name, *(f"{seconds * 1000:.2f}" for seconds in [loaded, *greps])])
-        for transport, seconds in zip(("stdio", "HTTP"), greps):
-            goals.at_least(f"{name} over {transport}, times faster", loaded / seconds, GOAL)
     megabytes = sum(map(len, documents.values())) / 1e6
-    print_table(
-        f"Median milliseconds of one search of {DOCUMENTS:,} documents ({megabytes:.0f} MB)",
-        ["query", "SCAN and MGET", "MCP over stdio", "MCP over HTTP"], rows)
+    port = start_valkey(stack)
+    load(port, documents)
+    valkey = stack.enter_context(redis.Redis(HOST, port))
+    for count, nodes in [(1, "one node"), (3, "three nodes")]:
+        with contextlib.ExitStack() as servers:
+            cluster = comparison.start_nodes(servers, comparison.DEFAULT_BINARY, count)
+            load(cluster.members[0].resp, documents)
+            comparison.await_indexes(cluster)
+            times = asyncio.run(compare(options.rounds, valkey, cluster.members[0]))
+        print_table(
+            f"Median milliseconds for {DOCUMENTS:,} documents ({megabytes:.0f} MB) on {nodes}",
+            ["query", "SCAN and MGET", *(f"MCP over {each}" for each in TRANSPORTS)],
+            [[name, *(f"{times[name, way] * 1000:.2f}" if (name, way) in times else ""
+                      for way in ["Valkey", *TRANSPORTS])] for name in [*QUERIES, REFUSED]])
+        for transport, name in itertools.product(TRANSPORTS, QUERIES):
+            ratio = times[name, "Valkey"] / times[name, transport]
+            goals.at_least(f"times faster: {nodes}, {transport}, {name}", ratio, GOAL)
 
 
 if __name__ == "__main__":
