@@ -30,6 +30,7 @@ from comparison import HOST, Failure, print_table, wait_until  # noqa: E402
 DOCUMENTS = 10_000
 GOAL = 50
 TRANSPORTS = ["stdio", "HTTP"]
+WAYS = ["Valkey by line", "Valkey", *TRANSPORTS]
 # A call without a pattern shows the cost of the client and the transport.
 REFUSED = "refused call"
 # Each query matches ten documents, with one line in each.
@@ -76,13 +77,16 @@ def load(port, documents):
             pipeline.execute()
 
 
-def scan_and_match(client, pattern):
-    """Searches as quickly as plain Python can: only a matching document is split into lines."""
+def scan_and_match(client, pattern, splits_all=False):
+    """Searches as quickly as plain Python can: only a matching document is split into lines.
+
+    With `splits_all` it matches every line, which is the obvious way. The goals do not use that.
+    """
     search, cursor, hits = re.compile(pattern.encode()).search, None, []
     while cursor != 0:
         cursor, keys = client.scan(cursor or 0, match="notes/*", count=1000)
         for key, value in zip(keys, client.mget(keys) if keys else []):
-            if search(value):
+            if splits_all or search(value):
                 hits += [
                     (key.decode(), number, line.decode())
                     for number, line in enumerate(value.split(b"\n"), 1) if search(line)]
@@ -112,6 +116,8 @@ async def compare(rounds, valkey, node):
 
     async with mcp.Client(command) as stdio, mcp.Client(f"http://{HOST}:{node.http}/mcp") as http:
         for _, (name, pattern) in itertools.product(range(rounds), QUERIES.items()):
+            with timed(name, "Valkey by line"):
+                scan_and_match(valkey, pattern, splits_all=True)
             with timed(name, "Valkey"):
                 expected = scan_and_match(valkey, pattern)
             for transport, client in zip(TRANSPORTS, (stdio, http)):
@@ -140,9 +146,9 @@ def measure(options, stack, goals):
             times = asyncio.run(compare(options.rounds, valkey, cluster.members[0]))
         print_table(
             f"Median milliseconds for {DOCUMENTS:,} documents ({megabytes:.0f} MB) on {nodes}",
-            ["query", "SCAN and MGET", *(f"MCP over {each}" for each in TRANSPORTS)],
+            ["query", *WAYS],
             [[name, *(f"{times[name, way] * 1000:.2f}" if (name, way) in times else ""
-                      for way in ["Valkey", *TRANSPORTS])] for name in [*QUERIES, REFUSED]])
+                      for way in WAYS)] for name in [*QUERIES, REFUSED]])
         for transport, name in itertools.product(TRANSPORTS, QUERIES):
             ratio = times[name, "Valkey"] / times[name, transport]
             goals.at_least(f"times faster: {nodes}, {transport}, {name}", ratio, GOAL)
