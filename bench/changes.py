@@ -5,23 +5,27 @@
     make bench-changes BENCH_FLAGS='--only delay'
 
 The delay is the time from a write's acknowledgement to its hit, at 10,000 writes a second of which
-a tenth match. One process writes and follows, so both times come from one clock.
+a tenth match. One process writes and follows, so both times come from one clock. The delay is also
+measured beside ordinary greps, and beside followers whose patterns keep the match threads busy.
 
 The cost compares clusters that have 100 followers with one that has none, and that one with OLD, a
 build without the change feed. One write in a hundred matches. valkey-benchmark, which must be on
 PATH, loads the clusters in turn, in many short rounds because the speed of a shared machine
 drifts. A round's CPU time runs until every follower has caught up. A second cluster without
 followers is the control: its cost shows the error of the method. All servers share one core.
+They build no search index, because that work would fall into the rounds of other clusters.
 """
 
 import collections
 import contextlib
 import itertools
+import random
 import re
 import selectors
 import shutil
 import socket
 import statistics
+import string
 import subprocess
 import sys
 import threading
@@ -41,6 +45,8 @@ PATTERNS = {
     "regex": lambda n: rf"(?i)\border-{n:011}\d \w+=(paid|sent)",
     "no literal": lambda n: r"\W[0a-e]{8}" + "".join(f"[{d}a-e]" for d in f"{n:03}") + r"\d\s",
 }
+# A pattern with too many states for a DFA. It takes seconds for each megabyte of letters.
+EXPENSIVE = "[a-m].{1000}.{1000}.{%d}[n-z]{40}"
 FILLER = "time=2026-12-27T10:15:00Z level=info service=checkout message=request finished, "
 # The number of requests in a round, by pipeline depth. A round takes about a quarter of a second.
 REQUESTS = {16: 30_000, 1: 8000}
@@ -103,7 +109,7 @@ class PacedWriter:
         self.socket = stack.enter_context(socket.create_connection((HOST, port), timeout=10))
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.followers = followers
-        self.pending, self.acknowledged = collections.deque(), {}
+        self.pending, self.sent, self.acknowledged = collections.deque(), {}, {}
         followers.selector.register(self.socket, selectors.EVENT_READ, self.receive)
 
     def receive(self, _):
@@ -115,7 +121,8 @@ class PacedWriter:
                 self.acknowledged[key] = now
 
     def delays(self, seconds):
-        """Writes ten documents at a time, and returns the delay of each hit in milliseconds."""
+        """Writes ten documents at a time, of which one matches. Returns its latency and the delay
+        of its hit, in milliseconds."""
         steps = []
         for step in range(int(seconds * WRITES_PER_SECOND / 10)):
             key = b"probe%d" % next(self.probes)
@@ -129,6 +136,7 @@ class PacedWriter:
             while (wait := start + step * 10 / WRITES_PER_SECOND - time.perf_counter()) > 0:
                 self.followers.poll(wait)
             self.pending.extend([key] + [None] * 9)
+            self.sent[key] = time.perf_counter()
             self.socket.sendall(writes)
             self.followers.poll(0)
         comparison.wait_until(
@@ -138,12 +146,16 @@ class PacedWriter:
             print(f"a round fell behind {WRITES_PER_SECOND:,} writes a second", file=sys.stderr)
         keys = [key for key, _ in steps]
         self.followers.await_hits(keys)
-        return [1000 * (self.followers.arrivals[key] - self.acknowledged[key]) for key in keys]
+        return [
+            (1000 * (self.acknowledged[key] - self.sent[key]),
+             1000 * (self.followers.arrivals[key] - self.acknowledged[key]))
+            for key in keys]
 
 
 @contextlib.contextmanager
 def grepping(cluster):
     """Keeps the search threads busy with greps that have to scan every document."""
+    load(cluster, 16, 3 * KEYS, 1000)
     stop = threading.Event()
 
     def grep():
@@ -159,30 +171,47 @@ def grepping(cluster):
         thread.join()
 
 
+@contextlib.contextmanager
+def following_expensively(cluster):
+    """Keeps the match threads busy with ten followers and twenty large documents."""
+    letters = "".join(random.Random(1).choices(string.ascii_lowercase, k=1 << 20))
+    with contextlib.ExitStack() as stack:
+        Followers(stack, cluster, [EXPENSIVE % (number + 1) for number in range(10)])
+        for number in range(20):
+            comparison.call(cluster.members[0].resp, "SET", f"large{number}", letters)
+        yield
+
+
+def start_nodes(stack, binary):
+    return comparison.start_nodes(stack, binary, 3, "--grep-index", "off")
+
+
+def p99(values):
+    return statistics.quantiles(values, n=100)[98]
+
+
 def measure_delay(options, goals):
     rows = []
-    for count, has_greps in [(1, False), (FOLLOWERS, False), (FOLLOWERS, True)]:
+    for name, count, background in [
+            ("1 follower", 1, None), (f"{FOLLOWERS} followers", FOLLOWERS, None),
+            ("  beside full scans", FOLLOWERS, grepping),
+            ("  beside expensive patterns", FOLLOWERS, following_expensively)]:
         with contextlib.ExitStack() as stack:
-            cluster = comparison.start_nodes(stack, comparison.DEFAULT_BINARY, 3)
-            if has_greps:
-                load(cluster, 16, 3 * KEYS, 1000)
+            cluster = start_nodes(stack, comparison.DEFAULT_BINARY)
+            if background:
+                stack.enter_context(background(cluster))
             followers = Followers(stack, cluster, map(PATTERNS["regex"], range(count)))
             writer = PacedWriter(stack, cluster.members[0].resp, followers)
-            if has_greps:
-                stack.enter_context(grepping(cluster))
-            writer.delays(0.5)
+            writer.delays(1.5)
             rounds = [writer.delays(1) for _ in range(options.delay_rounds)]
-        delays = list(itertools.chain(*rounds))
-        percentiles = statistics.quantiles(delays, n=100)
-        of_rounds = [statistics.quantiles(each, n=100)[98] for each in rounds]
-        name = f"{count} following" + (", beside full scans" if has_greps else "")
-        values = [percentiles[49], percentiles[98], max(delays), statistics.median(of_rounds)]
+        latencies, delays = zip(*itertools.chain(*rounds))
+        values = [statistics.median(delays), p99(delays), max(delays), p99(latencies)]
         rows.append([name, len(delays), *(f"{value:.1f}" for value in values)])
-        if not has_greps:
-            goals.at_most(f"p99 delay in ms: {name}", percentiles[98], 10)
+        if not background:
+            goals.at_most(f"p99 delay in ms: {name}", p99(delays), 10)
     print_table(
         f"Milliseconds from acknowledgement to hit at {WRITES_PER_SECOND:,} writes a second",
-        ["", "hits", "p50", "p99", "max", "p99 of the median second"], rows)
+        ["", "hits", "p50", "p99", "max", "p99 of the writes"], rows)
 
 
 def load(cluster, depth, requests, size, followers=None):
@@ -233,7 +262,7 @@ def measure_cost(options, stack, goals):
     builds.update(dict.fromkeys(["none", "control", *PATTERNS], comparison.DEFAULT_BINARY))
     setups = {}
     for name, binary in builds.items():
-        cluster = comparison.start_nodes(stack, binary, 3)
+        cluster = start_nodes(stack, binary)
         load(cluster, 16, 3 * KEYS, options.size)
         setups[name] = [cluster, None]
     for name, pattern in PATTERNS.items():
