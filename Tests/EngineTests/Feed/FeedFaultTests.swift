@@ -44,6 +44,23 @@ struct FeedFaultTests {
         #expect(reader.gaps == [GrepvineGap(reason: .lost, partitions: Partition.count)])
     }
 
+    @Test("the cursor after a gap does not lead to that gap again")
+    func gapOnce() throws {
+        let feed = FeedCluster(owners: [1])
+        let base = try #require(feed.nodes[0].topology)
+        let split = Topology(
+            cluster: base.cluster, clusterID: base.clusterID, epoch: base.epoch, replicas: 1,
+            members: base.members, ownerTable: (0..<Partition.count).map { UInt16(1 + $0 % 2) })
+        for test in feed.nodes { test.node.context.topology = split }
+        let cursor = feed.close(feed.open())
+        feed.restart(1)
+        feed.restart(2)
+        let reader = feed.open(.cursor(cursor))
+        let afterGap = try #require(reader.batches.first { !$0.events.isEmpty }?.cursor)
+        #expect(reader.gaps == [GrepvineGap(reason: .lost, partitions: Partition.count)])
+        #expect(feed.open(.cursor(afterGap)).lines.isEmpty)
+    }
+
     @Test("a member that was down at the start causes no gap, and its repairs are not changes")
     func startWithoutMember() {
         let feed = FeedCluster()

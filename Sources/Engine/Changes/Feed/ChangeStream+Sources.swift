@@ -129,21 +129,21 @@ extension ChangeStream {
         }
         // A source that is about to answer may be the witness.
         let isUndecided = availability.contains(.pending)
-        var skipped = 0
+        var restarts: [WallTime] = []
         for (partition, restart) in isUndecided ? [] : unwitnessed {
             if let restart, wasTrimmed || !awaitsWitness(of: partition, in: topology, context) {
-                frontier.skip(partition, to: restart)
-                skipped += 1
+                restarts.append(restart)
             } else {
                 missing.insert(partition)
             }
         }
         review.missingPartitions = missing.count
-        guard skipped > 0 else { return }
+        guard let end = restarts.max() else { return }
+        frontier.skip(to: end)
         review.earliest = frontier.earliest
         guard context.configuration.plantedBug != .silentGaps else { return }
-        emit(
-            .gap(GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: skipped)), &context)
+        let gap = GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: restarts.count)
+        emit(.gap(gap), &context)
     }
 
     /// Returns the time of the next periodic review. A review visits every partition, so the

@@ -80,9 +80,10 @@ struct FeedFrontier {
         return unwitnessed
     }
 
-    /// Moves a frontier over a gap that the reader is notified of.
-    mutating func skip(_ partition: Partition, to time: WallTime) {
-        times[Int(partition.number)] = time
+    /// Moves the frontiers over a gap that the reader is notified of. All of them move, because a
+    /// cursor keeps only the earliest, and would otherwise lead to the same gap again.
+    mutating func skip(to time: WallTime) {
+        for index in times.indices { times[index] = max(times[index], time) }
     }
 
     private static func span(of partition: Partition, in journal: borrowing Journal) -> Span? {
