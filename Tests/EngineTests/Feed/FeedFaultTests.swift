@@ -229,6 +229,25 @@ struct FeedFaultTests {
         #expect(reader.lines == ["gap trimmed"])
     }
 
+    @Test("a cut-off node starts no stream if it has no journal of some partition")
+    func startWithoutWitness() {
+        let feed = FeedCluster(owners: [1])
+        feed.disconnect(0)
+        let reader = feed.open()
+        #expect(reader.failure?.code == .unavailable && reader.batches.isEmpty)
+    }
+
+    @Test("a change is delivered without its value if the owners have forgotten evicting it")
+    func forgottenEviction() throws {
+        let feed = FeedCluster()
+        let stream = try #require(feed.stream(of: feed.open { $0.includesValues = true }))
+        let state = ChangedState(version: feed.nextVersion, kind: .set)
+        let candidate = FeedCandidate(Key("a"), state, from: feed.nodes[1].node.id)
+        stream.reads.pending[1] = candidate
+        stream.finishRead(1, .absent, &feed.nodes[0].node.context)
+        #expect(candidate.stage == .ready && candidate.state == state)
+    }
+
     @Test("existing keys without a quorum are a gap")
     func unsearched() {
         let feed = FeedCluster { $0.timeouts.operation = .milliseconds(500) }

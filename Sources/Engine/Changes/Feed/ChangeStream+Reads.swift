@@ -59,9 +59,9 @@ extension ChangeStream {
         case .tombstone(let version):
             candidate.state = ChangedState(version: version, kind: .delete)
         case .expired(let version): candidate.state = ChangedState(version: version, kind: .expire)
-        case .evicted: break
-        // The flush or the purged delete that removed the value is in the journals.
-        case .absent: candidate.stage = .dropped
+        // An eviction is reported as absence once the stable point has passed it. If a flush or a
+        // purged delete has removed the value instead, that follows in the source's journal.
+        case .evicted, .absent: break
         case .failed(let failure): return handle(failure, of: candidate, &context)
         }
         // The key no longer belongs among the existing ones.

@@ -81,16 +81,29 @@ extension ChangeStream {
     }
 
     /// Fixes the start once the members have reported the ends of their journals. A slow member is
-    /// waited for longer if a partition would have no witness without it.
+    /// waited for longer if a partition would have no witness without it. The stream fails if
+    /// such a partition remains and this node is cut off from the majority.
     func fixStart(_ context: inout NodeContext) -> Bool {
         guard case .starting(let since) = phase else { return true }
-        let waited = context.now.instant - since
-        if sources.contains(where: { $0.progress == nil && context.isReachable($0.node) }) {
-            guard waited >= context.timeouts.retry else { return false }
-            let isCovered = Partition.all.allSatisfy { partition in
-                sources.contains { $0.journal?.coverage[partition] != nil }
+        let absent = sources.filter { $0.progress == nil }
+        if !absent.isEmpty {
+            let waited = context.now.instant - since
+            let isExpected = absent.contains { context.isReachable($0.node) }
+            guard !isExpected || waited >= context.timeouts.retry else { return false }
+            let uncovered = Partition.all.count { partition in
+                !sources.contains { $0.journal?.coverage[partition] != nil }
             }
-            guard isCovered || waited >= context.timeouts.operation else { return false }
+            if uncovered > 0 {
+                guard !isExpected || waited >= context.timeouts.operation else { return false }
+                // The stream would begin with a gap, and another node can probably do better.
+                guard absent.count * 2 < sources.count else {
+                    let cause = "this node cannot reach any owner of \(uncovered) partitions"
+                    failure = Failure(.unavailable, cause)
+                    return false
+                }
+            }
+            // A journal that was activated during the wait is a witness too.
+            start = max(start, context.now.wall)
         }
         start = sources.compactMap(\.progress?.since).reduce(start, max)
         frontier = FeedFrontier(at: start)
