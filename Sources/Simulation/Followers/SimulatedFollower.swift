@@ -21,8 +21,9 @@ final class SimulatedFollower {
     var nextAbsenceAt: Int64? = 0
     /// The number of the first `ClientCall` that began after the start was fixed.
     var firstCall = Int.max
-    /// The machines that have been down since the copy was begun, and have lost their journals.
-    var restartedMachines: Set<Int> = []
+    /// The machines whose journals do not reach back to the start of the copy: they have been down
+    /// since, or were still recovering or had no journal then.
+    var machinesWithoutHistory: Set<Int> = []
     /// The number of changes and hits received.
     var eventCount = 0
 

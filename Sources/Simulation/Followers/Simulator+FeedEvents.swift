@@ -12,7 +12,11 @@ extension Simulator {
     /// Applies a batch. Returns false if it has a gap, after which the follower must start again.
     func apply(_ batch: ChangeBatch, on connection: FollowerConnection) -> Bool {
         let follower = followers[connection.follower]
-        if connection.stream == nil, follower.cursor == nil { follower.firstCall = calls.count }
+        if connection.stream == nil, follower.cursor == nil {
+            follower.firstCall = calls.count
+            let late = machinesInService.filter { $0.process?.node.store.keyChanges.journal == nil }
+            follower.machinesWithoutHistory.formUnion(late.map(\.index))
+        }
         connection.stream = batch.stream
         var count = 0
         for event in batch.events {
@@ -110,17 +114,19 @@ extension Simulator {
         let follower = followers[connection.follower]
         count("gap in a feed: \(gap.reason)")
         let fewestOwners = topologies.fewestOwners ?? min(plan.nodes, plan.replicas)
+        // A journal covers only the last time that its node has owned a partition.
+        let formerOwners = plan.topologyScript?.mayReturnPartitions == true ? 1 : 0
         let isPossible =
             switch gap.reason {
             case .trimmed: plan.journalMemory != nil
-            case .lost: follower.restartedMachines.count >= fewestOwners
+            case .lost: follower.machinesWithoutHistory.count + formerOwners >= fewestOwners
             case .unsearched: connection.isExposedToFaults && connection.isListing
             }
         guard !isPossible else { return }
         reportViolation(
             by: follower,
-            "got a needless gap: \(gap.reason) in \(gap.partitions) partitions, after restarts of"
-                + " \(follower.restartedMachines.sorted())")
+            "got a needless gap: \(gap.reason) in \(gap.partitions) partitions, without the history"
+                + " of \(follower.machinesWithoutHistory.sorted())")
     }
 
     static func summary(_ event: ChangeEvent) -> String {

@@ -68,7 +68,7 @@ extension Simulator {
     ///
     /// After a restart the only remaining journal may still lack such a write, which is then late.
     func check(_ follower: SimulatedFollower, has writes: [Key: AcknowledgedWrite]) {
-        guard follower.restartedMachines.isEmpty, plan.journalMemory == nil else { return }
+        guard follower.machinesWithoutHistory.isEmpty, plan.journalMemory == nil else { return }
         let processes = machines.compactMap(\.process)
         for (key, write) in writes.sorted(by: { $0.key < $1.key })
         where key.bytes.starts(with: follower.prefix) {
@@ -99,7 +99,7 @@ extension Simulator {
     /// had them; nil if it has lost none since the follower's start.
     func mayLoseAbove(_ key: Key, for follower: SimulatedFollower) -> Version? {
         let mayLoseWrites =
-            !follower.restartedMachines.isEmpty || plan.topologyScript != nil
+            !follower.machinesWithoutHistory.isEmpty || plan.topologyScript != nil
             || plan.evictingMemory != nil || plan.maxTombstoneBytes != nil
         return mayLoseWrites ? checker.committedVersion(of: key) : nil
     }

@@ -59,7 +59,7 @@ extension Simulator {
     /// Breaks the followers' connections to a node that has crashed or stopped.
     func disconnectFollowers(from machine: Int) {
         for follower in followers {
-            follower.restartedMachines.insert(machine)
+            follower.machinesWithoutHistory.insert(machine)
             if follower.connection?.machine == machine { disconnect(follower, for: 1_000_000) }
         }
     }
@@ -86,8 +86,8 @@ extension Simulator {
             count("resumption of a follower")
         } else {
             (follower.copy, connection.isListing) = (FollowerCopy(), query.start == .existing)
-            follower.restartedMachines = Set(
-                machinesInService.filter { $0.process == nil }.map(\.index))
+            follower.machinesWithoutHistory = Set(
+                machinesInService.filter { !$0.isRecovered }.map(\.index))
         }
         if follower.nextAbsenceAt != nil { scheduleAbsence(of: follower, after: 0) }
         log {

@@ -67,6 +67,9 @@ package struct TopologyScript: Sendable {
     /// The number of machines that start later.
     var spares: Int { steps.reduce(0) { $0 + $1.spares } }
 
+    /// Whether a partition may move back to a node that has given it up.
+    var mayReturnPartitions: Bool { steps.count > 1 || steps.contains { $0.abortPercent != nil } }
+
     /// The fewest members that the cluster has at any time.
     var minMembers: Int { scenario == .oneToThree || scenario == .threeToOne ? 1 : 3 }
 }
