@@ -15,16 +15,14 @@ struct FollowerScenarioTests {
         for machine in simulator.machinesInService { simulator.start(machine.index) }
         simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }
         Self.addFollowers(to: simulator)
-        simulator.operate()
-        // The cluster admits the node after about two seconds.
-        simulator.run(until: simulator.now + 1_500 * Self.millisecond)
-        #expect(simulator.topologies.latest?.members.count == 3)
+        simulator.run(until: simulator.now + 50 * Self.millisecond)
         for tick in 0..<2_500 {
             Self.injectFault(into: simulator, atMillisecond: tick)
             for number in tick * 10..<tick * 10 + 10 { Self.write(number, in: simulator) }
             simulator.run(until: simulator.now + Self.millisecond)
         }
         #expect(simulator.topologies.latest?.members.count == 4)
+        #expect(simulator.topologies.latest?.remainingMoves == 0)
         simulator.suspendFollowers()
         simulator.wait(until: "convergence", atMost: 90) { $0.quiescenceBlocker() == nil }
         simulator.withCheckedFollowers {}
@@ -32,6 +30,7 @@ struct FollowerScenarioTests {
         #expect(simulator.violations + simulator.checker.violations == [])
         #expect(simulator.checker.succeeded > 15_000 && simulator.coverage["join"] == 1)
         #expect(simulator.coverage.keys.filter { $0.hasPrefix("gap") } == [])
+        #expect(simulator.coverage["older version after a resumption"] == nil)
         #expect(simulator.coverage["resumption of a follower", default: 0] > 8)
         #expect(simulator.coverage["key compared with a follower", default: 0] > 2_000)
     }
@@ -51,6 +50,7 @@ struct FollowerScenarioTests {
         switch tick {
         case 200, 2_000: simulator.crash(1)
         case 400, 2_200: simulator.start(1)
+        case 450: simulator.operate()
         case 1_200: _ = simulator.block([0, 1, 3].flatMap { [($0, 2), (2, $0)] })
         case 1_600: simulator.network.heal()
         default: break
@@ -66,15 +66,26 @@ struct FollowerScenarioTests {
         simulator.call(.init(kind, key, .quorum), of: 0, at: machine)
     }
 
-    @Test("a follower that a tiny journal has left behind gets a gap and starts again")
-    func tinyJournal() throws {
+    @Test(
+        "the simulator detects a feed that repeats or misses changes, or has a needless gap",
+        arguments: [
+            (.forgottenDeliveries, "in one stream", 2), (.droppedLateChanges, "missed", 2),
+            (.silentGaps, "missed", 2), (.needlessGaps, "needless gap", 2),
+        ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
+    func findsPlantedBug(
+        _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
+    ) {
+        var options = SimulationOptions()
+        options.plantedBug = bug
         let seeds = (1...500 as ClosedRange<UInt64>).filter {
-            SimulationPlan(seed: $0).journalMemory != nil
+            SimulationPlan(seed: $0).hasFollowers
         }
-        let report = seeds.lazy.map { Simulation.run(seed: $0) }.first {
-            $0.coverage["gap in a feed: trimmed"] != nil
+        let found = ([known] + seeds).first { seed in
+            Simulation.run(seed: seed, options: options).violations.contains {
+                $0.hasPrefix("follower") && $0.contains(message)
+            }
         }
-        #expect(try #require(report).violations == [])
+        #expect(found != nil)
     }
 
     @Test("plans of earlier revisions have no followers")
