@@ -136,6 +136,9 @@ struct ServeTests {
         fromCLI.isFromFlags = false
         // Only the executable knows the commit that it was built from.
         fromCLI.node.commit = ServerConfiguration().node.commit
+        // Only the executable contains the web console.
+        #expect(!fromCLI.node.webConsoleFiles.isEmpty)
+        fromCLI.node.webConsoleFiles = [:]
         #expect("\(fromCLI)" == "\(ServerConfiguration())")
     }
 

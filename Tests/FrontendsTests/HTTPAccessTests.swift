@@ -36,7 +36,8 @@ struct HTTPAccessTests {
                 #expect(response.status == 401, "\(route.name) \(header ?? "")")
                 #expect(response.head.contains("www-authenticate: Bearer realm="))
             }
-            if route.name == "getOpenAPI" { continue }
+            // MCP checks permissions for each tool call, not for the route.
+            if ["getOpenAPI", "mcp"].contains(route.name) { continue }
             #expect(
                 http.get(target, as: powerless, method: route.method).status == 403, "\(route.name)"
             )

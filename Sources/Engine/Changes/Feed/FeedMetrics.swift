@@ -29,8 +29,8 @@ extension PrometheusRenderer {
             metrics.duplicates)
         report.counter(
             "feed_inspections_total",
-            "Journal entries for which this node has asked other owners whether the reader of a"
-                + " change feed had them.",
+            "Journal entries that this node has checked with other owners, to avoid repeating a"
+                + " version in a change feed.",
             metrics.inspections)
         report.counter(
             "feed_failed_subscriptions_total",

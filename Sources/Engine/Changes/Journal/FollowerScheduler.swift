@@ -39,7 +39,7 @@ struct FollowerScheduler {
     }
 
     /// The part of a `ChangeMatchTask` that the node keeps.
-    private struct Task {
+    private struct PendingTask {
         let id: UInt64
         var end = (offset: UInt64(0), time: WallTime(milliseconds: 0))
         var reachesHead = false
@@ -52,7 +52,7 @@ struct FollowerScheduler {
     /// The followers in the order of their IDs, and the buffer of each.
     private var followers: [Follower] = []
     private var buffers: [FollowerBuffer] = []
-    private var tasks: [Task] = []
+    private var tasks: [PendingTask] = []
     /// The tasks without a first report. No task starts meanwhile, so that a busy matcher gets
     /// larger tasks instead of several over the same entries.
     private var unreported: [UInt64] = []
@@ -138,7 +138,7 @@ extension FollowerScheduler {
         at start: UInt64, forLeaders: Bool, _ journal: ChangeJournal, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        var task = Task(id: context.nextID())
+        var task = PendingTask(id: context.nextID())
         var match = ChangeMatchTask(id: task.id, time: context.now.wall, reusing: spare.take())
         let end = fill(&match, &task, from: start, journal, context, replica)
         (task.end, task.reachesHead) = ((end, journal.time(at: end)), end == journal.head)
@@ -165,7 +165,7 @@ extension FollowerScheduler {
 
     /// Adds the documents and notices of the entries from `start`. Returns the offset after them.
     private mutating func fill(
-        _ match: inout ChangeMatchTask, _ task: inout Task, from start: UInt64,
+        _ match: inout ChangeMatchTask, _ task: inout PendingTask, from start: UInt64,
         _ journal: ChangeJournal, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> UInt64 {
@@ -194,7 +194,7 @@ extension FollowerScheduler {
 
     /// Sets `selected` to the writes under any follower's prefix, and notes the flushes.
     private mutating func select(
-        _ offsets: Range<UInt64>, of journal: ChangeJournal, _ task: inout Task
+        _ offsets: Range<UInt64>, of journal: ChangeJournal, _ task: inout PendingTask
     ) {
         let trie = trie ?? PrefixTrie(buffers.map(\.subscription.filter.keyPrefixes))
         self.trie = trie
@@ -266,7 +266,7 @@ extension FollowerScheduler {
     /// Buffers a follower's hits and the notices that concern it, and advances it past them.
     @inline(__always)
     private mutating func finish(
-        _ task: Task, of index: Int, found: [Entry] = [],
+        _ task: PendingTask, of index: Int, found: [Entry] = [],
         resumingAt resume: UInt64? = nil, _ journal: ChangeJournal
     ) {
         var end = task.end
@@ -285,7 +285,7 @@ extension FollowerScheduler {
     }
 
     private mutating func buffer(
-        _ found: [Entry], _ task: Task, upTo end: UInt64, for index: Int
+        _ found: [Entry], _ task: PendingTask, upTo end: UInt64, for index: Int
     ) {
         let (buffer, start) = (buffers[index], followers[index].position.offset)
         var found = found
