@@ -79,17 +79,13 @@ quick: build ## run most of the tests (under a minute)
 	@Scripts/test.sh $(SWIFT) test $(BUILD_FLAGS) --skip-build \
 		--skip "$$(grep '^[A-Z]' Tests/thorough.txt | paste -s -d '|')" $(TEST_FLAGS)
 
-# The client's tests have deadlines, so they run in a process of their own. Beside the simulations,
-# which occupy all threads of the concurrency pool for minutes, they could miss them.
-RUN_TESTS = GREPVINE_BINARY="$(RELEASED)/grepvine" \
-	Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --skip-build
 test: deps ## run all tests against the optimised build
 	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
 ifeq ($(TEST_FLAGS),)
-	$(RUN_TESTS) --filter '^ClientTests\.'
-	$(RUN_TESTS) --skip '^ClientTests\.'
+	Scripts/all-tests.sh "$(RELEASED)"
 else
-	$(RUN_TESTS) $(TEST_FLAGS)
+	GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --skip-build $(TEST_FLAGS)
 endif
 
 portable-test: deps ## run the client's tests on poll and a pipe, compiled as strict POSIX

@@ -1,6 +1,7 @@
 import Testing
 
 /// Tests that run real server processes on loopback. They are serialised because each starts its
-/// own cluster, and timing assertions are unreliable when tests compete for the CPU.
+/// own cluster, and timing assertions are unreliable when many clusters compete for the CPU.
+/// `make test` runs them in three processes.
 @Suite("Clusters of real processes", .serialized)
 struct ClusterTests {}

@@ -91,6 +91,14 @@ final class TCPSocket {
 
 /// Finds unused loopback ports below the system's ephemeral port range.
 enum LoopbackPort {
+    /// The ports of this process. The shards of `Scripts/all-tests.sh` have separate ranges, so
+    /// that none takes the port of a node that another has stopped and will start again.
+    private static let range: Range<UInt16> = {
+        let shard = getenv("GREPVINE_TEST_SHARD").flatMap { UInt16(String(cString: $0)) }
+        let first = 20_000 + 4000 * (shard ?? 0)
+        return first..<first + 3900
+    }()
+
     static func address(_ port: UInt16, host: UInt32 = 1) -> sockaddr_in {
         var address = sockaddr_in()
         address.sin_family = sa_family_t(AF_INET)
@@ -103,7 +111,7 @@ enum LoopbackPort {
     static func free(_ count: Int) throws -> [UInt16] {
         var found: Set<UInt16> = []
         for _ in 0..<10_000 where found.count < count {
-            let port = UInt16.random(in: 20_000..<32_000)
+            let port = UInt16.random(in: range)
             if isFree(port, SOCK_STREAM), isFree(port, SOCK_DGRAM) { found.insert(port) }
         }
         guard found.count == count else { throw HarnessError("no \(count) free ports") }
@@ -113,7 +121,7 @@ enum LoopbackPort {
     /// Returns `count` consecutive free ports.
     static func consecutive(of count: Int) throws -> [UInt16] {
         for _ in 0..<10_000 {
-            let first = UInt16.random(in: 20_000..<32_000)
+            let first = UInt16.random(in: range)
             let consecutive = (first..<first + UInt16(count)).map(\.self)
             if consecutive.allSatisfy({ isFree($0, SOCK_STREAM) && isFree($0, SOCK_DGRAM) }) {
                 return consecutive
