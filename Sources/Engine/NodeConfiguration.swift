@@ -103,7 +103,7 @@ public struct NodeConfiguration: Sendable {
     /// The engine that runs scripts. If nil (the default), scripts are rejected.
     /// `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
     public var scriptEngine: NodeScriptEngine?
-    /// The files that the HTTP port serves below `/ui/`, by name. Only the executable has any.
+    /// The files that the HTTP port serves below `/ui/`, by name. Empty in an embedded node.
     package var webConsoleFiles: [String: [UInt8]] = [:]
     /// A deliberate bug, used to verify that the simulator's checks detect it.
     package var plantedBug: PlantedBug?
@@ -247,7 +247,7 @@ public struct NodeLimits: Sendable {
     /// invalidates its oldest keys. Default: 64 MiB.
     public var maxTrackingMemory = 64 << 20
     /// Maximum memory in bytes for the journal of changed keys, from which the change feed reads. A
-    /// full journal drops its oldest entries. At most 4 GiB. Default: 64 MiB.
+    /// full journal drops its oldest entries. From 64 KiB to 4 GiB. Default: 64 MiB.
     public var maxJournalMemory = 64 << 20
     /// Maximum number of change feeds and followed greps that this node coordinates at once.
     package var maxChangeStreams = 512
@@ -292,7 +292,7 @@ public struct NodeTimeouts: Sendable {
     /// seconds.
     public var idleStream = Duration.seconds(60)
     /// The time for which the journal of changed keys stays active after its last reader, so that
-    /// the reader can resume from its cursor. Default: 1 hour.
+    /// the reader can resume from its cursor. From 1 second to 30 days. Default: 1 hour.
     public var journalRetention = Duration.seconds(3600)
 
     /// Creates the default timeouts.

@@ -89,7 +89,7 @@ struct FeedProgressTests {
         #expect(canResume == [true, true, false, true])
     }
 
-    @Test("a node that keeps missing partitions is left, later each time")
+    @Test("a reader leaves a node that lacks partitions, after a longer delay each time")
     func missingPartitions() {
         var failover = FeedFailover(retryFor: .seconds(60))
         var moves: [Int] = []

@@ -66,7 +66,7 @@ struct FeedTests {
         await hooks.updates.first { $0.contains { $0.series.contains("feed_gaps_total") } }
     }
 
-    @Test("a feed moves to a node that is no seed, without repeats", arguments: 0..<3)
+    @Test("a feed moves to a node that is not a seed, without repeats", arguments: 0..<3)
     func resumes(fault: Int) async throws {
         let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
         defer { cluster.stop() }

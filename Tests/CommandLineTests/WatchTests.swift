@@ -59,7 +59,7 @@ struct WatchTests {
     }
 
     @Test(
-        "flags that have no meaning together are refused",
+        "incompatible flags are refused",
         arguments: [
             "grep x --follow --delete", "grep x --follow --files", "grep x --follow --stats",
             "grep x --follow --explain", "grep x --follow --expire 1h", "grep x --once",

@@ -18,7 +18,7 @@ struct HTTPConsoleTests {
     }
 
     @Test(
-        "a closed node serves each file with its type and without credentials",
+        "a node that requires a login serves each file with its type and without credentials",
         arguments: [
             ("/ui/?q=a&q=b", "text/html", "<p>"), ("/ui/a.js", "text/javascript", "run()"),
             ("/ui/a.css", "text/css", "p{}"), ("/ui/a.svg", "image/svg+xml", "<svg/>"),

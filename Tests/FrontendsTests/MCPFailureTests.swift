@@ -74,7 +74,7 @@ struct MCPFailureTests {
         #expect(result.text.hasPrefix("too-large: the value would have 8400000 bytes"))
     }
 
-    @Test("an edit that always loses gives up")
+    @Test("an edit that conflicts in every attempt fails")
     func contention() throws {
         let attempts = (0..<MCPWrite.maxAttempts).flatMap { _ in
             [Self.document, .atomic(.null, .zero)]

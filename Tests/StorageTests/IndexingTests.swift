@@ -142,7 +142,7 @@ struct IndexingTests {
         #expect(whileWriting == 0 && afterPause > 0)
     }
 
-    @Test("a segment with many dead records is indexed once they have stopped dying")
+    @Test("a segment with many dead records is indexed once their number has stopped growing")
     func settled() throws {
         let store = TestStore(segmentSize: 1 << 14)
         for number in 0..<1000 { store.merge(Self.record(number)) }

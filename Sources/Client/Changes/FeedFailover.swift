@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The decisions of a feed's reader about its node: when to leave it, which nodes to avoid, and
+/// The failover policy of a feed's reader: when to leave its node, which nodes to avoid, and
 /// when to give up.
 struct FeedFailover {
     /// The number of attempts to open a feed that no node has served yet.
@@ -8,11 +8,11 @@ struct FeedFailover {
     /// The time for which a node may report missing partitions before the reader tries another. It
     /// doubles with each move, because all nodes may lack the same partitions.
     private static let missingTimeouts = Duration.seconds(3)...Duration.seconds(60)
-    /// The duration from which an outage is reported to the caller.
+    /// The minimum duration of an outage that is reported to the caller.
     private static let reportedOutage = Duration.seconds(1)
 
     private let retryFor: Duration
-    /// The nodes that have failed the reader since it last had a healthy stream.
+    /// The nodes that have failed since the reader last had a healthy stream.
     private(set) var avoided: [Address] = []
     /// The number of failures since the feed last made progress.
     private(set) var failures = 0
@@ -23,8 +23,8 @@ struct FeedFailover {
 
     init(retryFor: Duration) { self.retryFor = retryFor }
 
-    /// Records a batch. The empty first batch of a stream is no progress, since the request for the
-    /// second may fail every time.
+    /// Records a batch. The empty first batch of a stream does not count as progress, since the
+    /// request for the second may fail every time.
     mutating func received(_ batch: ChangeBatch, isFirst: Bool, at now: Instant) {
         hasOpened = true
         if isFirst { missingSince = nil }
@@ -64,7 +64,7 @@ struct FeedFailover {
         return now - outage.start < retryFor
     }
 
-    /// Returns true once for each outage that lasts.
+    /// Returns true once for each outage that lasts for `reportedOutage`.
     mutating func reportsOutage(at now: Instant) -> Bool {
         guard let (start, isReported) = outage, !isReported, now - start >= Self.reportedOutage
         else { return false }

@@ -6,7 +6,7 @@ import GrepvineDistCore
 /// A stream has no cursor while it lists the existing keys. The reader therefore takes a cursor
 /// before the listing. If the listing is interrupted, it lists again, skips the versions that it
 /// has delivered, and then reads the changes from that cursor. The last key is not enough for this,
-/// because a node lists partitions that it could not reach after the others.
+/// because a node lists temporarily unreachable partitions after all others.
 struct FeedProgress {
     private enum Phase {
         /// The reader waits for the cursor that precedes the listing.
@@ -15,7 +15,7 @@ struct FeedProgress {
         case following
     }
 
-    /// The age at the start of the listing from which a version is not expected among the changes.
+    /// The age, at the start of the listing, above which a version is not expected as a change.
     /// Leaving such versions out of `delivered` keeps a long listing from displacing the others.
     private static let settledAge = Duration.seconds(60)
 

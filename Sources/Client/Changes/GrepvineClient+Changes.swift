@@ -62,7 +62,8 @@ extension GrepvineNamespace {
     /// Streams the changes to the namespace, with their values.
     ///
     /// The changes have complete keys and encoded values, so that one invalid document does not end
-    /// the feed; see `id(of:)` and `value(of:)`.
+    /// the feed; see `id(of:)` and `value(of:)`. The parameters and errors are those of
+    /// `GrepvineClient.changes(prefix:from:includesValues:includesExpiries:retryFor:)`.
     public func changes(
         from start: GrepvineFeedStart = .now, includesExpiries: Bool = false,
         retryFor: Duration = .seconds(60)
@@ -72,7 +73,8 @@ extension GrepvineNamespace {
             retryFor: retryFor)
     }
 
-    /// Follows a search of the namespace. The query applies as in `grep(_:after:timeout:)`.
+    /// Follows a search of the namespace. The query applies as in `grep(_:after:timeout:)`. The
+    /// other parameters and the errors are those of `GrepvineClient.follow(_:from:retryFor:)`.
     public func follow(
         _ query: GrepQuery, from start: GrepvineFeedStart = .existing,
         retryFor: Duration = .seconds(60)

@@ -21,7 +21,7 @@ public struct GrepvineCheckpoint: Hashable, Sendable {
     /// An opaque cursor that resumes after all earlier events, at any node of the cluster. Store it
     /// once those events have been processed.
     public var cursor: String
-    /// Whether the feed had delivered everything that its reachable owners had recorded.
+    /// Whether the feed had delivered every change that the reachable nodes had recorded.
     public var isCaughtUp: Bool
     /// The number of partitions, out of 1,024, whose updates are delayed because too few of their
     /// owners are reachable. It is 1,024 while no node serves the feed.
@@ -59,7 +59,8 @@ public struct GrepvineFeed<Update: Hashable & Sendable>: AsyncSequence, Sendable
             reader = FeedReader(feed.client, feed.query, retryFor: feed.retryFor)
         }
 
-        /// Waits for the next event. Returns nil only after an error has been thrown.
+        /// Waits for the next event. Throws a `GrepvineFailure` or `CancellationError`, which ends
+        /// the feed. Returns nil only after that.
         public mutating func next() async throws -> Element? { try await advance() }
 
         /// Waits for the next event, for a caller isolated to `actor`.

@@ -9,8 +9,8 @@ extension ClientEventLoop {
     /// client that is behind only needs a node's help for the partitions that have changed.
     private static let refreshInterval = Duration.milliseconds(100)
 
-    /// Returns whether a call must wait for the first topology. A feed needs it to outlive the
-    /// seeds.
+    /// Returns whether a call must wait for the first topology. A feed needs it to continue after
+    /// the seeds have failed.
     func needsTopology(_ call: PendingCall) -> Bool {
         memberLinks.isEmpty && topology == nil && routesDirectly
             && (call.partition != nil || call.opensFeed)

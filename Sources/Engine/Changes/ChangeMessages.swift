@@ -7,7 +7,7 @@ import GrepvineDistCore
 // subscription or the inspection, and the owner's replies echo it. Any message may be lost,
 // duplicated or reordered.
 
-/// A place in one node's journal.
+/// A position in one node's journal.
 struct JournalPosition: Hashable {
     /// The ID of the journal, which is new after each activation and never 0.
     var journal: UInt64
@@ -37,7 +37,7 @@ extension ChangeFilter {
     }
 }
 
-/// Opens a subscription to the receiver's journal, and is the credit for batch 0.
+/// Opens a subscription to the receiver's journal, and grants the credit for batch 0.
 ///
 /// The owner activates its journal and those of its peers, and at once sends batch 0, which has no
 /// entries. It ignores a duplicate, and replies `closed` until it knows the cluster time. It closes
@@ -51,7 +51,7 @@ struct JournalSubscribeMessage: Equatable {
         case head
         /// The oldest entry that the journal still has.
         case oldest
-        /// A position. If the journal does not have it, batch 0 has `followsHole`.
+        /// A given position. If the journal does not contain it, batch 0 has `followsHole` set.
         case position(JournalPosition)
     }
 
@@ -102,7 +102,7 @@ struct JournalBatchMessage: Equatable {
     struct Entry: Equatable {
         enum Content: Equatable {
             /// A state of a key that was current on this owner when the entry was read. The owner
-            /// may have evicted the record or given up its partition.
+            /// may since have evicted the record or given up its partition.
             case change(Key, ChangedState)
             /// A version that matches the followed grep. A followed grep has no `change` entries.
             case hit(GrepHit)
@@ -130,14 +130,14 @@ struct JournalBatchMessage: Equatable {
     var entries: [Entry] = []
     /// The position after this batch, which is at least `next` of the last entry.
     var reached = JournalPosition(journal: 0, offset: 0)
-    /// Every change that the owner stored before this cluster time precedes `reached`.
+    /// A cluster time such that every change that the owner stored earlier precedes `reached`.
     var reachedTime = WallTime(milliseconds: 0)
     /// Whether `reached` was the end of the journal at some moment since the subscription began,
     /// and the subscription has not fallen behind since.
     var isAtHead = false
     /// The offset of the oldest entry that the journal has.
     var oldest: UInt64 = 0
-    /// The journal has every change that was stored after this cluster time: the time of its
+    /// The cluster time after which the journal has every stored change: the time of its
     /// activation, or of the last entry that was trimmed. It includes no clock tolerance.
     var oldestTime = WallTime(milliseconds: 0)
     /// The coverage of the partitions, in batch 0 and within a `progressInterval` of a change.
@@ -167,7 +167,7 @@ struct JournalCoverage: Equatable {
     }
 }
 
-/// Asks an owner for its state of some keys, and whether a reader has been past their entries. It
+/// Asks an owner for its state of some keys, and whether a reader has read their entries. It
 /// needs no subscription, and the owner replies at once.
 struct JournalInspectMessage: Equatable {
     static let maxKeys = 10_000
@@ -187,11 +187,12 @@ struct JournalInspectReply: Equatable {
         var isUnread = false
         /// Whether the journal has an expiry of the key at or after the position.
         var isExpiryUnread = false
-        /// The partition's floor; see `JournalCoverage`. It is nil, and the owner vouches for
-        /// nothing, if the partition has no interval or the journal does not have the position.
+        /// The partition's floor; see `JournalCoverage`. It is nil if the partition has no interval
+        /// or the journal does not contain the position. The reply then does not show that the
+        /// reader has any version.
         var floor: WallTime?
-        /// All versions up to this timestamp of which the owner has no record were flushed, or
-        /// deleted and purged (rule T4).
+        /// The partition's stable point. A version up to it of which the owner has no record was
+        /// flushed, or deleted and purged (rule T4).
         var stablePoint = HybridTimestamp(rawValue: 0)
     }
 
@@ -200,7 +201,7 @@ struct JournalInspectReply: Equatable {
 }
 
 /// Keeps the receiver's journal active. An owner with subscriptions sends it to all peers, and any
-/// node with an active journal sends it at link-up. The coordinator has no part in this.
+/// node with an active journal sends it at link-up. The coordinator is not involved.
 struct JournalActivationMessage: Equatable {
     /// The time for which the journal must stay active, in whole milliseconds.
     var remaining: Duration

@@ -174,8 +174,8 @@ extension KeyspaceQueryCoordinator {
         finishIfIdle(share.statistics, &context)
     }
 
-    /// Chooses other owners for a share. The owner that has declined is ruled out, unless it was in
-    /// another epoch than the step.
+    /// Chooses other owners for a share. The owner that has rejected it is excluded, unless it was
+    /// in another epoch than the step.
     private mutating func handleRejection(
         of share: StatisticsShare, by peer: NodeID, epoch: UInt64, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
@@ -193,7 +193,7 @@ extension KeyspaceQueryCoordinator {
         beginStep(of: share, &context)
     }
 
-    /// Gives the rest of a share to other owners, because its own has not replied.
+    /// Gives the rest of a share to other owners, because its owner has not replied.
     private mutating func reassign(
         _ step: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {

@@ -8,7 +8,7 @@ struct HTTPChangesHandler: HTTPHandler {
     private let query: ChangeQuery
     /// Whether the response continues after the feed has caught up.
     private let follows: Bool
-    /// The number of changes that the response may still have; nil if there is no limit.
+    /// The number of further changes that the response may contain; nil if there is no limit.
     private var room: Int?
     private var encoder: ChangeJSONLinesEncoder
     /// The open stream; nil before the first batch and after the last.

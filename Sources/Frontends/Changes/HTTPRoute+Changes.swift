@@ -21,7 +21,7 @@ extension HTTPRoute {
                 OpenAPIResponse(
                     200,
                     "JSON records of the types change, flush, gap, end_of_existing, checkpoint and"
-                        + " error. The response does not end unless follow or limit says so.",
+                        + " error. The response ends only with follow=false or a limit.",
                     content: [HTTPGrepHandler.contentType: .any])
             ],
             handler: { call throws(HTTPProblem) in try HTTPChangesHandler(call) })

@@ -23,7 +23,7 @@ struct HTTPCall {
     var hasYielded = false
     /// The span of a traced request.
     var span: OpenSpan?
-    /// The policy of the response. Only the page of the web console has another than the default.
+    /// The policy of the response. Only the page of the web console overrides the default.
     var contentSecurityPolicy = HTTPHeader.sandboxPolicy
 
     /// The number of the latest request passed to the node.

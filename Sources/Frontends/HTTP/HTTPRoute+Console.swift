@@ -4,7 +4,7 @@ import GrepvineTransport
 
 extension HTTPRoute {
     /// The files of the web console (design decision 0113). They hold no data and are the same for
-    /// everybody, so they need no credentials. The query belongs to the page.
+    /// everybody, so they need no credentials. Only the page's script reads the query string.
     static let console: [HTTPRoute] = [
         consoleRoute("/", "redirectRoot") { _ in .redirect },
         consoleRoute("/ui", "redirectConsole") { _ in .redirect },

@@ -11,11 +11,11 @@ struct MCPResult {
 
     /// The approximate limit on the keys and the content in one result, in bytes.
     static let maxBytes = 32 << 10
-    /// The bytes that each line or key counts for, besides its own.
+    /// The size in bytes that is counted for each line or key in addition to its length.
     static let itemOverhead = 48
 
-    /// Creates a result. The coverage is the first line of its text, where no document can imitate
-    /// it and no client cuts it off.
+    /// Creates a result. The coverage is the first line of its text, where a document cannot forge
+    /// it and clients do not truncate it.
     init(_ coverage: MCPCoverage?, lines: [String], members: (inout JSONWriter) -> Void) {
         text = ((coverage?.lines ?? []) + lines).joined(separator: "\n")
         structured = JSONWriter.text { json in
@@ -28,7 +28,7 @@ struct MCPResult {
     }
 }
 
-/// The statement of how much of the answer a result contains.
+/// The completeness of a result: whether data is missing, and whether a further page exists.
 struct MCPCoverage {
     /// The number of partitions whose data is missing.
     var missing = 0

@@ -64,7 +64,7 @@ package struct MCPServer: Sendable {
             return .call(MCPCall(id, tool, arguments, allowsWrites: allowsWrites))
         default:
             var error = MCPError(.methodNotFound, "unknown method '\(request.method.excerpt)'")
-            // A client of an earlier revision takes 404 for the end of its session.
+            // A client of an earlier revision treats 404 as the end of its session.
             if request.revision != nil { error.status = 404 }
             throw error
         }

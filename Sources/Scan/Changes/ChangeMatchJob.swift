@@ -10,7 +10,7 @@ final class ChangeMatchJob {
     private(set) var outcomes: [ChangeMatchOutcome] = []
     /// The indexes of the documents that the shared pass did not rule out, ascending.
     var candidates: [Int] = []
-    /// The number of candidates that have been dealt with.
+    /// The number of candidates that have been processed.
     private(set) var progress = 0
     /// The number of candidates that were searched and had no hit.
     private(set) var misses = 0

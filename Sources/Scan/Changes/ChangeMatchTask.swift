@@ -18,7 +18,7 @@ package enum ChangeMatchCommand: Sendable {
 /// A task has a fixed cost of some microseconds, so a node should put all followers that are ready
 /// into one task, and start at most one task per `minInterval` unless the previous one was full.
 package struct ChangeMatchTask: Sendable {
-    /// A follower's part in a task.
+    /// The start position and the limits of one follower in a task.
     package struct Follower: Sendable {
         package let id: UInt64
         /// The position of the first document that concerns the follower.
@@ -45,7 +45,7 @@ package struct ChangeMatchTask: Sendable {
         var isCopiedString = false
     }
 
-    /// The place of a document in the snapshot.
+    /// The location of a document in the snapshot.
     struct Location: Sendable {
         let record: RecordLocation
         /// The stored chunks of a chunked collection.

@@ -7,9 +7,10 @@ import GrepvineStorage
 /// One pass over each document finds the queries that may match it. Each of those then searches its
 /// candidates in a job of its own. Jobs are scheduled in a multilevel feedback queue: a job that
 /// uses up its turn moves to a level with longer turns, during which the levels above it keep being
-/// served. A search cannot be suspended within a document, so those levels run inside its poll.
+/// served. A search cannot be suspended within a document, so those levels run from its periodic
+/// check for cancellation.
 package final class ChangeMatcher {
-    /// The clock and the node, as the matcher sees them during `advance`.
+    /// The callbacks of `advance`, which read the clock and exchange messages with the node.
     private struct Runtime {
         let clock: () -> Instant
         let exchange: ([ChangeMatchReport]) -> Void

@@ -58,7 +58,7 @@ final class FollowedQuery {
             && query.partitions?.contains(record.partition) != false
     }
 
-    /// Lends out a matcher. A search that interrupts another one of the same query gets a copy.
+    /// Returns a matcher. A search that interrupts another one of the same query gets a copy.
     func takeMatcher() -> LineMatcher { idle.take() ?? compiled }
 
     func putBack(_ matcher: consuming LineMatcher) { idle = matcher }

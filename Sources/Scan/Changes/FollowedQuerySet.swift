@@ -89,7 +89,8 @@ struct FollowedQuerySet {
                         found(member, index)
                     }
                 }
-                // A document that cannot be read is a candidate for all, whose jobs report it.
+                // A document that cannot be read is a candidate for every query, whose job reports
+                // it.
                 let parts = record.flatMap { Self.parts(of: index, root: $0, in: task) }
                 let candidates = parts.map { patterns.candidates(inEscaped: $0) } ?? patterns.all
                 for member in candidates { found(member, index) }

@@ -14,8 +14,8 @@ struct FollowerCopy {
     struct Anomaly: Equatable {
         /// Whether the version is older than the one in the copy, and not merely the same.
         let isReversal: Bool
-        /// Whether the stream knew better, because it has delivered the newer state itself or has a
-        /// newer flush in its cursor. No failure excuses that.
+        /// Whether the same stream has delivered the newer state, or has a newer flush in its
+        /// cursor. That is a violation even after a failure.
         let isWithinStream: Bool
     }
 

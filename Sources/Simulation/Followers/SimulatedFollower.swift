@@ -24,8 +24,6 @@ final class SimulatedFollower {
     /// The machines whose journals do not reach back to the start of the copy: they have been down
     /// since, or were still recovering or had no journal then.
     var machinesWithoutHistory: Set<Int> = []
-    /// The number of changes and hits received.
-    var eventCount = 0
 
     init(
         number: Int, query: ChangeQuery, maxThinkTime: Int64, maxUptime: Int64, maxAbsence: Int64
@@ -38,7 +36,7 @@ final class SimulatedFollower {
 
     var prefix: [UInt8] { query.grep?.keyPrefix ?? query.prefix }
 
-    /// Returns a follower with a random query and random habits.
+    /// Returns a follower with a random query and random timing.
     static func random(
         number: Int, workload: KeyValueWorkload, _ random: inout SeededGenerator
     ) -> SimulatedFollower {

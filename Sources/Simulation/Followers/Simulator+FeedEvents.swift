@@ -39,7 +39,6 @@ extension Simulator {
                 return false
             }
         }
-        follower.eventCount += count
         if count > follower.query.maxBatchEvents {
             reportViolation(by: follower, "got a batch of \(count) events")
         }
@@ -70,7 +69,7 @@ extension Simulator {
             "got \(Self.summary(.change(change))) after"
             + " \(known.map { "\($0.kind) \($0.version)" } ?? "a flush")"
         if anomaly.isWithinStream { return reportViolation(by: follower, "\(text) in one stream") }
-        // Only an unreachable owner or a lost version excuses an older version.
+        // An older version is allowed only after an owner was unreachable or a version was lost.
         if anomaly.isReversal, !connection.isExposedToFaults, let known,
             mayLoseAbove(change.key, for: follower).map({ known.version <= $0 }) ?? true
         {

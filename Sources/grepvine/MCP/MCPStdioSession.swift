@@ -15,7 +15,7 @@ final class MCPStdioSession: Sendable {
     private struct Calls {
         /// The tasks by serial number. A task stays until its reply has been written.
         var tasks: [Int: Task<Void, Never>] = [:]
-        /// The serial numbers of the running calls, by the ID of their request. A call leaves
+        /// The serial numbers of the running calls, by the ID of their request. A call is removed
         /// before its reply is written, so that the client may send the next one at once.
         var running: [JSONValue: Int] = [:]
         var started = 0
@@ -46,7 +46,7 @@ final class MCPStdioSession: Sendable {
     }
 
     /// Waits for the running calls, and cancels those that take longer than `grace`. Returns false
-    /// if there were any such.
+    /// if any was cancelled.
     func finish(within grace: Duration) async -> Bool {
         let running = calls.withLock { Array($0.tasks.values) }
         let timer = Task {

@@ -10,7 +10,7 @@ struct CursorFile {
         let words = String(decoding: try FileReader.read(path), as: UTF8.self)
             .split(whereSeparator: \.isWhitespace)
         guard words.count == 1 else {
-            throw CommandError("\(path): the file does not hold a cursor; remove it to start anew")
+            throw CommandError("\(path): the file does not hold a cursor; remove it to start again")
         }
         return String(words[0])
     }

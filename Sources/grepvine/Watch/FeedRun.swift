@@ -112,7 +112,7 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
         }
         console.output.write(bytes: bytes)
         guard console.output.flush() else { throw CommandError("cannot write to standard output") }
-        // An idle feed writes nothing, so no write would find a closed pipe.
+        // An idle feed writes nothing, so no write would detect a closed pipe.
         return !console.output.isClosed && (printer == nil || !console.output.hasLostReader)
     }
 

@@ -89,7 +89,7 @@ struct JournalSubscriptionTests {
     }
 
     @Test(
-        "a reader that is trimmed continues at the oldest entry, after a hole", arguments: filters)
+        "a trimmed position resumes at the oldest entry, after a hole", arguments: filters)
     func trimmed(filter: ChangeFilter) throws {
         let reader = JournalReader { $0.limits.maxJournalMemory = 4096 }
         let start = try #require(reader.subscribe(filter)).reached
@@ -108,7 +108,7 @@ struct JournalSubscriptionTests {
         }
     }
 
-    @Test("trimming is no hole for a reader that the entries do not concern")
+    @Test("trimming causes no hole for a reader that selects none of the entries")
     func quietReader() {
         let reader = JournalReader { $0.limits.maxJournalMemory = 512 << 10 }
         reader.subscribe(ChangeFilter(prefix: Array("quiet".utf8)))

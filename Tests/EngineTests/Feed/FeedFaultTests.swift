@@ -133,7 +133,7 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set a"] && reader.isCaughtUp)
     }
 
-    @Test("a gap waits while a cut-off owner may be a witness")
+    @Test("a gap is delayed while a cut-off owner may be a witness")
     func cutOffWitness() {
         let feed = FeedCluster(owners: [1, 2])
         let cursor = feed.close(feed.open())
@@ -156,7 +156,7 @@ struct FeedFaultTests {
         feed.run()
         feed.cluster.isolated = []
         #expect(reader.lines.isEmpty)
-        feed.run(for: FeedSource.patience + .milliseconds(200))
+        feed.run(for: FeedSource.batchTimeout + .milliseconds(200))
         #expect(reader.lines == ["set a"])
     }
 
@@ -203,7 +203,7 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set first=v", "set a=1"])
     }
 
-    @Test("a reader that the journals have left behind gets a gap, and continues")
+    @Test("a reader whose position was trimmed from the journals gets a gap, and continues")
     func trimmed() {
         let feed = FeedCluster(owners: [1]) { $0.limits.maxJournalMemory = 1 << 20 }
         let cursor = feed.close(feed.open())
@@ -215,8 +215,8 @@ struct FeedFaultTests {
         #expect(reader.lines == ["gap trimmed", "set a"])
     }
 
-    @Test("a journal that is first read after it was trimmed has not been lost")
-    func trimmedBeforeEnrolment() {
+    @Test("a journal that is first read after it was trimmed counts as trimmed, not lost")
+    func trimmedBeforeFirstRead() {
         let feed = FeedCluster(owners: [1]) { $0.limits.maxJournalMemory = 1 << 20 }
         feed.close(feed.open())
         feed.disconnect(1)
@@ -237,7 +237,7 @@ struct FeedFaultTests {
         #expect(reader.failure?.code == .unavailable && reader.batches.isEmpty)
     }
 
-    @Test("a change is delivered without its value if the owners have forgotten evicting it")
+    @Test("a change is delivered without its value if the owners have no record of evicting it")
     func forgottenEviction() throws {
         let feed = FeedCluster()
         let stream = try #require(feed.stream(of: feed.open { $0.includesValues = true }))

@@ -76,8 +76,8 @@ struct InspectionRuleTests {
         rule.verdict(on: change, replies, intersection: 2)
     }
 
-    @Test("an owner vouches only for a version that it has journaled in the part that was read")
-    func vouching() {
+    @Test("a version is dropped only if an owner has journaled it in the part that was read")
+    func journaledVersion() {
         let change = state(200)
         #expect(verdict(change, reply(change)) == .drop)
         #expect(verdict(change, reply(state(201))) == .drop)
@@ -99,7 +99,7 @@ struct InspectionRuleTests {
         #expect(verdict(old, reply(old), reply(old, filled: 101)) == .deliver)
     }
 
-    @Test("a value does not vouch for its expiry")
+    @Test("a delivered value does not suppress its expiry")
     func expiry() {
         let expired = state(200, .expire)
         var unread = reply(expired)

@@ -158,7 +158,7 @@ struct FeedStreamTests {
         #expect(feed.open(.cursor(cursor.encoded(cluster: cluster))).failure?.code == .notReady)
     }
 
-    @Test("a query or cursor that has no meaning is refused")
+    @Test("an invalid query or cursor is refused")
     func refusals() {
         let feed = FeedCluster { $0.limits.maxChangeStreams = 1 }
         #expect(feed.open { $0.grep = GrepQuery("(") }.failure?.code == .badPattern)
@@ -172,7 +172,7 @@ struct FeedStreamTests {
         #expect(feed.open().failure?.code == .overloaded)
     }
 
-    @Test("a stream ends with its connection or when it is not read, and other sessions lack it")
+    @Test("a stream ends with its connection or when idle, and no other session can read it")
     func release() {
         let feed = FeedCluster { $0.timeouts.idleStream = .milliseconds(500) }
         let (closed, idle) = (feed.open(), feed.open(isPolling: false))

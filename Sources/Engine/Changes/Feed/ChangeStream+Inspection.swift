@@ -59,7 +59,7 @@ extension ChangeStream {
         inspection = round
     }
 
-    /// Decides the inspected candidates if all owners have replied or the time is up.
+    /// Decides the inspected candidates once all owners have replied or the timeout has passed.
     func finishInspection(in topology: Topology, _ context: inout NodeContext) {
         guard let round = inspection,
             round.outstanding.isEmpty || round.deadline <= context.now.instant
@@ -77,7 +77,7 @@ extension ChangeStream {
             case .superseded(let state) where query.grep == nil:
                 candidate.state = state
                 prepare(candidate, context)
-            // The owner of a later version matches it against a followed grep.
+            // In a followed grep, the owner that has the later version matches it.
             case .drop, .superseded: candidate.stage = .dropped
             }
         }

@@ -10,7 +10,7 @@ struct FeedReads {
     var pending: [UInt64: FeedCandidate] = [:]
     /// The size of the values that have been read and are not in the output yet.
     var heldBytes = 0
-    /// A maximum of the recent sizes of values that halves with each smaller value.
+    /// The expected size of a value in bytes: a recent maximum, which each smaller value can halve.
     var sizeEstimate = 256 << 10
     var retryAt = Instant.start
     /// Whether the current step has requested a read.
@@ -71,7 +71,7 @@ extension ChangeStream {
     private func handle(
         _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: inout NodeContext
     ) {
-        // Only the reported version is owed to the reader. A later one may be lost.
+        // Only the reported version must be delivered. A later one may have been lost.
         if candidate.state.version == candidate.reported.version { candidate.failedReads += 1 }
         candidate.state = candidate.reported
         guard candidate.failedReads >= FeedReads.maxAttempts else {
@@ -85,7 +85,7 @@ extension ChangeStream {
         }
         let owners = context.topology?.owners(of: Partition(of: candidate.key)) ?? []
         if failure.code == .stale, owners.allSatisfy({ context.isReachable($0) }) {
-            // No owner has the version any more, so none can vouch for it if it reappears.
+            // No owner has the version any more, so no inspection will drop it if it reappears.
             (candidate.stage, candidate.isLost) = (.dropped, true)
             reopenWindow()
         } else {

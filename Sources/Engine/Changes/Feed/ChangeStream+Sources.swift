@@ -15,13 +15,13 @@ struct FrontierReview {
 
 /// The journals that a stream reads, and the holes in them.
 extension ChangeStream {
-    /// The time for which a gap is withheld because a silent owner may return as a witness.
-    static let witnessPatience = Duration.seconds(30)
+    /// The time for which a gap is delayed because an unreachable owner may return as a witness.
+    static let witnessTimeout = Duration.seconds(30)
     private static let reviewInterval = Duration.seconds(1)
 
     func index(of node: NodeID) -> Int? { sources.firstIndex { $0.node == node } }
 
-    /// Whether the node's journal is of use. A member that has left answers for a short while.
+    /// Whether the node is a member, or has left and is still reachable, as it is for a short time.
     func isRelevant(_ node: NodeID, _ context: borrowing NodeContext) -> Bool {
         context.topology?.position(of: node) != nil || context.isReachable(node)
     }
@@ -65,7 +65,7 @@ extension ChangeStream {
         case .overloaded:
             context.metrics.feed.failedSubscriptions += 1
             sources[index].fail(retryingAfter: context.timeouts.retry, &context)
-            // A new stream is refused, so that its reader backs off. An older one tries again.
+            // A new stream is refused, so that its reader backs off. An established one retries.
             guard sources[index].journal == nil else { return }
             let name = context.name(of: envelope.sender)
             failure = Failure(.overloaded, "node \(name) has too many readers of its changes")
@@ -80,9 +80,9 @@ extension ChangeStream {
         inspection?.stopWaiting(for: peer)
     }
 
-    /// Fixes the start once the members have reported the ends of their journals. A slow member is
-    /// waited for longer if a partition would have no witness without it. The stream fails if
-    /// such a partition remains and this node is cut off from the majority.
+    /// Fixes the start once the members have reported the ends of their journals. The stream waits
+    /// longer for a slow member if a partition would have no witness without it. The stream fails
+    /// if such a partition remains and this node is cut off from the majority.
     func fixStart(_ context: inout NodeContext) -> Bool {
         guard case .starting(let since) = phase else { return true }
         let absent = sources.filter { $0.progress == nil }
@@ -95,7 +95,7 @@ extension ChangeStream {
             }
             if uncovered > 0 {
                 guard !isExpected || waited >= context.timeouts.operation else { return false }
-                // The stream would begin with a gap, and another node can probably do better.
+                // The stream would begin with a gap, which another node can probably avoid.
                 guard absent.count * 2 < sources.count else {
                     let cause = "this node cannot reach any owner of \(uncovered) partitions"
                     failure = Failure(.unavailable, cause)
@@ -107,7 +107,7 @@ extension ChangeStream {
         }
         start = sources.compactMap(\.progress?.since).reduce(start, max)
         frontier = FeedFrontier(at: start)
-        // The end of a journal that is reported later would skip the changes made until then.
+        // Starting at an end that is reported later would skip the changes made until then.
         for index in sources.indices where sources[index].progress == nil {
             sources[index].unsubscribe(&context)
         }
@@ -187,7 +187,7 @@ extension ChangeStream {
             source.availability(context) == .unavailable
                 && (topology.isOwner(source.node, of: partition)
                     || source.journal?.coverage[partition] != nil)
-                && context.timeSinceLastFrame(from: source.node) < Self.witnessPatience
+                && context.timeSinceLastFrame(from: source.node) < Self.witnessTimeout
         }
     }
 

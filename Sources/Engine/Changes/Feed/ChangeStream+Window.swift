@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The decision of which candidates are delivered.
+/// The selection of the candidates that are delivered.
 extension ChangeStream {
     /// The bounds on the number of candidates that are decided together.
     private static let windowSizes = 256...1024

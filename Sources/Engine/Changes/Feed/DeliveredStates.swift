@@ -48,8 +48,8 @@ struct DeliveredStates {
     }
 }
 
-/// The place of a state among the states of its key. The expiry of a value follows the value, under
-/// the same version.
+/// The rank of a state in the order of its key's states. The expiry of a value follows the value,
+/// under the same version.
 struct StateRank: Comparable {
     let version: Version
     private let isRemoval: Bool

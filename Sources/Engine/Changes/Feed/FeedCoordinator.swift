@@ -7,7 +7,7 @@ enum FeedAction {
     case cancelGrep(stream: UInt64?, id: UInt64)
 }
 
-/// A stream's place in the coordinator's table. It is the low bits of the stream's ID and of the
+/// A stream's index in the coordinator's table. It forms the low bits of the stream's ID and of the
 /// IDs of its requests, so that a reply finds its stream without a second table.
 struct FeedSlot {
     private static let bits: UInt64 = 12

@@ -22,7 +22,7 @@ struct FeedCursor: Equatable {
     /// The earliest `FeedFrontier` of any partition.
     var frontier: WallTime
     var lastFlush = Version.zero
-    /// The sources that have been enrolled, sorted by node.
+    /// The sources in which the reader has a position, sorted by node.
     var sources: [Source] = []
 
     private static let format: UInt8 = 1

@@ -98,7 +98,7 @@ struct FeedFrontier {
             isReadable: journal.isReadable)
     }
 
-    /// Closes the holes that only the clocks of two nodes open between the spans of a move. The new
+    /// Closes the apparent holes that clock skew causes between the spans of a move. The new
     /// owner has always finished its copy before the old one gives up the partition.
     private static func joinMoves(_ spans: inout [Span]) {
         for old in spans.indices where spans[old].end < never {

@@ -17,7 +17,7 @@ struct FeedQueue {
         var content: Content
         /// The node whose journal has the item; nil for the results of a search.
         var source: NodeID?
-        /// The place in that journal after an entry.
+        /// The position in that journal after an entry.
         var place: (offset: UInt64, time: WallTime)?
     }
 
@@ -53,7 +53,7 @@ struct FeedQueue {
     }
 
     /// Returns the first candidates, up to a hole. The position after the hole must be in the
-    /// cursor before its node can vouch for any later candidate.
+    /// cursor before that node is asked whether the reader has any later candidate.
     func window(maxCount: Int, maxUnsearched: Int) -> [FeedCandidate] {
         var (window, unsearched): ([FeedCandidate], Int) = ([], 0)
         for item in items[head...] {

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 
 /// A grep at QUORUM that a stream runs for its existing keys, or for documents that their owner
-/// could not search. It continues after a timeout, and tries again the partitions that were missed.
+/// could not search. It continues after a timeout, and retries the partitions that were missed.
 struct FeedSearch {
     enum Outcome: Equatable {
         /// The search has ended without searching this many partitions.
@@ -65,8 +65,8 @@ struct FeedSearch {
         }
         if summary.isComplete { return .finished(missing: 0) }
         if summary.reasons == [.deadline], hasNewHits { return nil }
-        let patience = summary.reasons == [.overloaded] ? timeouts.grep : timeouts.operation
-        guard !summary.reasons.contains(.bytes), retry(within: patience, now: now) else {
+        let timeout = summary.reasons == [.overloaded] ? timeouts.grep : timeouts.operation
+        guard !summary.reasons.contains(.bytes), retry(within: timeout, now: now) else {
             return .finished(missing: max(1, summary.missingPartitions))
         }
         if !summary.missing.isEmpty {
@@ -75,10 +75,10 @@ struct FeedSearch {
         return nil
     }
 
-    /// Schedules a retry. Returns false if the failures have lasted for longer than `patience`.
-    private mutating func retry(within patience: Duration, now: Instant) -> Bool {
+    /// Schedules a retry. Returns false if the failures have lasted for longer than `timeout`.
+    private mutating func retry(within timeout: Duration, now: Instant) -> Bool {
         let since = failingSince ?? now
         (failingSince, retryAt) = (since, now + Self.retryDelay)
-        return now - since < patience
+        return now - since < timeout
     }
 }

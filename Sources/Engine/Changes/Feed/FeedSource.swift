@@ -12,12 +12,12 @@ struct FeedSource {
     }
 
     /// The time without a batch after which a source is late, and the subscription is replaced.
-    static let patience = JournalBatchMessage.progressInterval * 4
+    static let batchTimeout = JournalBatchMessage.progressInterval * 4
 
     let node: NodeID
 
     // The reader's progress, which changes only as items leave the stream's queue.
-    /// The node's part of the cursor; nil until it is enrolled.
+    /// The node's part of the cursor; nil until the reader has a position in its journal.
     private(set) var progress: FeedCursor.Source?
     /// The state of the journal; nil until the node has answered this stream.
     private(set) var journal: FeedFrontier.Journal?
@@ -46,7 +46,7 @@ struct FeedSource {
 
     /// Subscribes or sends credit, unless a batch is outstanding. The stream's queue must be empty.
     ///
-    /// - Parameter message: The subscription for a source that is not enrolled.
+    /// - Parameter message: The subscription to send if the reader has no position yet.
     mutating func requestBatch(
         _ message: @autoclosure () -> JournalSubscribeMessage, slot: FeedSlot,
         _ context: inout NodeContext
@@ -56,7 +56,7 @@ struct FeedSource {
         }
         // A member may have been restarted with an older release since the stream was opened.
         guard subscription != nil || context.hasJournal(node) else {
-            return fail(retryingAfter: Self.patience, &context)
+            return fail(retryingAfter: Self.batchTimeout, &context)
         }
         awaitedSince = context.now.instant
         if let subscription {
@@ -81,7 +81,7 @@ struct FeedSource {
     /// Replaces a subscription whose request or batch seems to be lost.
     mutating func checkTimeout(_ context: inout NodeContext) {
         guard let awaitedSince,
-            context.now.instant - awaitedSince >= Self.patience
+            context.now.instant - awaitedSince >= Self.batchTimeout
         else { return }
         context.metrics.feed.failedSubscriptions += 1
         fail(retryingAfter: .zero, &context)
@@ -106,7 +106,7 @@ struct FeedSource {
 /// The reader's progress.
 extension FeedSource {
     /// Applies the start of a batch. A source without a position, or with a hole before the batch,
-    /// is enrolled at the batch's first entry.
+    /// starts at the batch's first entry.
     ///
     /// - Parameters:
     ///   - clock: The node's hybrid clock when it sent the batch.
@@ -122,7 +122,7 @@ extension FeedSource {
             journal = nil
         } else if progress == nil || batch.followsHole {
             let isSameJournal = progress?.position.journal == batch.reached.journal
-            // A hole must not appear empty, whatever the node's clock has done.
+            // The hole must not end before it began, even if the node's clock has gone back.
             let lostAfter = progress == nil ? [] : [frontier, journal?.readThrough]
             let since = lostAfter.compactMap(\.self).reduce(batch.oldestTime, max)
             let bound = HybridTimestamp(since + VersionClock.tolerance + .milliseconds(1))

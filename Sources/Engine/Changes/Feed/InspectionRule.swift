@@ -26,8 +26,8 @@ struct InspectionRule {
     /// - Parameter intersection: The number of owners that include a member of every quorum.
     func verdict(on state: ChangedState, _ replies: [Reply], intersection: Int) -> Verdict {
         let passed = replies.filter { hasPassed(state, at: $0) }
-        // The last condition means that the state was either journaled, or on a member of every
-        // quorum when the existing keys were read.
+        // The second condition means that the state was either journaled, or stored on a member of
+        // every quorum when the existing keys were read.
         if passed.contains(where: wasJournaled)
             || passed.count(where: isCompleteSinceStart) >= intersection
         {
@@ -62,12 +62,14 @@ struct InspectionRule {
         guard let source = reply.source, let floor = reply.item.floor, let stored = reply.item.state
         else { return false }
         if countsExpiry, stored.kind == .expire, !reply.item.isExpiryUnread,
-            let expiry = stored.expiry, expiry > max(source.since, JournalCoverage.time(ofFloor: floor))
+            let expiry = stored.expiry,
+            expiry > max(source.since, JournalCoverage.time(ofFloor: floor))
         {
             return true
         }
         let mayBeBulkCopy =
-            JournalCoverage.time(ofFloor: floor) > source.since && stored.version.clock.wall <= floor
+            JournalCoverage.time(ofFloor: floor) > source.since
+            && stored.version.clock.wall <= floor
         return stored.version.clock > source.priorClock && !mayBeBulkCopy
     }
 

@@ -21,7 +21,7 @@ extension Node {
         feeds.keepOpen(stream, of: session)
     }
 
-    /// Runs the streams that have work. Any that is left makes the node wake immediately.
+    /// Runs the streams that have work. If work is left, the node wakes again immediately.
     @inline(never)
     mutating func stepFeeds() {
         let outer = context.enter(nil)

@@ -59,7 +59,8 @@ struct ActiveJournal {
             ? interval : nil
     }
 
-    /// Must precede any batch: after a pause of the process, the last state is no longer true.
+    /// Updates `isInSync`. Must precede any batch, because it is stale after a pause of the
+    /// process.
     mutating func updateSyncState(_ replica: borrowing LocalReplica) {
         isInSync = replica.partitions.behindCount == 0 && replica.recoveringCount == 0
     }

@@ -19,7 +19,7 @@ final class FollowerBuffer {
     }
 
     var isEmpty: Bool { entries.isEmpty }
-    /// The number of entries and of bytes that the buffer still takes.
+    /// The remaining capacity of the buffer, in entries and in bytes.
     var room: (entries: Int, bytes: Int) {
         (Self.maxEntries - entries.count, Self.maxBytes - bytes)
     }

@@ -6,9 +6,9 @@ import GrepvineStorage
 /// Serves the subscriptions of followed greps: hands the changed documents to the matcher, and
 /// buffers the hits until the coordinator gives credit (design decision 0111).
 ///
-/// A follower is in one task at a time, and in none while its buffer is full. The *leaders*, which
-/// keep up with the journal, share one task. The others take turns at a second task, and become
-/// leaders when that reaches the head.
+/// A follower is in one task at a time, and in none while its buffer is full. The *up-to-date*
+/// followers, which keep up with the journal, share one task. The others take turns at a second
+/// task, and become up to date when that reaches the head.
 struct FollowerScheduler {
     private typealias Entry = JournalBatchMessage.Entry
 
@@ -22,11 +22,11 @@ struct FollowerScheduler {
         var room: (entries: Int, bytes: Int)
         /// Whether `position` was the head when the last task began.
         var isAtHead: Bool
-        var isLeader: Bool
-        /// The ID of the current or last task, by which the followers that are behind take turns.
+        var isUpToDate: Bool
+        /// The ID of the running or last task, by which the followers that are behind take turns.
         var task: UInt64 = 0
         var isInTask = false
-        /// Whether the first report of the current task has postponed the follower's outcome.
+        /// Whether the first report of the running task has postponed the follower's outcome.
         var isPending = false
         /// Whether a batch may be due.
         var needsService = true
@@ -78,7 +78,7 @@ struct FollowerScheduler {
         followers.append(
             Follower(
                 id: id, position: (offset, journal.time(at: offset)), room: buffer.room,
-                isAtHead: isAtHead, isLeader: isAtHead))
+                isAtHead: isAtHead, isUpToDate: isAtHead))
         buffers.append(buffer)
         trie = nil
         context.effects.append(.match(.follow(id, query)))
@@ -113,29 +113,29 @@ extension FollowerScheduler {
         return unreported.isEmpty && followers.contains { $0.isReady(at: offsets) }
     }
 
-    /// Starts a task for a follower that is behind, and one for the leaders.
+    /// Starts a task for a follower that is behind, and one for the up-to-date followers.
     mutating func startTasks(
         _ journal: ChangeJournal, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard unreported.isEmpty else { return }
         let offsets = journal.oldest..<journal.head
         var next: (task: UInt64, offset: UInt64)?
-        for follower in followers where !follower.isLeader && follower.isReady(at: offsets) {
+        for follower in followers where !follower.isUpToDate && follower.isReady(at: offsets) {
             let turn = (follower.task, follower.position.offset)
             if next.map({ turn < $0 }) ?? true { next = turn }
         }
-        if let next { startTask(at: next.offset, forLeaders: false, journal, &context, replica) }
+        if let next { startTask(at: next.offset, forUpToDate: false, journal, &context, replica) }
         var start = UInt64.max
-        for follower in followers where follower.isLeader && follower.isReady(at: offsets) {
+        for follower in followers where follower.isUpToDate && follower.isReady(at: offsets) {
             start = min(start, follower.position.offset)
         }
-        if start < .max { startTask(at: start, forLeaders: true, journal, &context, replica) }
+        if start < .max { startTask(at: start, forUpToDate: true, journal, &context, replica) }
     }
 
-    /// Starts a task for the followers that are ready and whose position it contains. Leaders join
-    /// the task of another follower only if it takes them to the head.
+    /// Starts a task for the followers that are ready and whose position it contains. Up-to-date
+    /// followers join the task of one that is behind only if it reaches the head.
     private mutating func startTask(
-        at start: UInt64, forLeaders: Bool, _ journal: ChangeJournal, _ context: inout NodeContext,
+        at start: UInt64, forUpToDate: Bool, _ journal: ChangeJournal, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
         var task = PendingTask(id: context.nextID())
@@ -144,7 +144,7 @@ extension FollowerScheduler {
         (task.end, task.reachesHead) = ((end, journal.time(at: end)), end == journal.head)
         for index in followers.indices where followers[index].isReady(at: start..<end) {
             let follower = followers[index]
-            guard forLeaders || task.reachesHead || !follower.isLeader else { continue }
+            guard forUpToDate || task.reachesHead || !follower.isUpToDate else { continue }
             (followers[index].task, followers[index].isInTask) = (task.id, true)
             guard !match.isEmpty else {
                 finish(task, of: index, journal)
@@ -277,8 +277,8 @@ extension FollowerScheduler {
         var follower = followers[index]
         let keepsUp = resume == nil && !follower.isFull
         follower.isAtHead = keepsUp && task.reachesHead
-        follower.isLeader =
-            keepsUp && !follower.isPending && (follower.isLeader || task.reachesHead)
+        follower.isUpToDate =
+            keepsUp && !follower.isPending && (follower.isUpToDate || task.reachesHead)
         (follower.position, follower.isInTask, follower.isPending) = (end, false, false)
         if !follower.isAtHead { follower.needsService = true }
         followers[index] = follower
@@ -329,7 +329,7 @@ extension FollowerScheduler {
         // The hits from before a hole are sent first.
         if offset < journal.oldest, !followers[index].isInTask, buffer.isEmpty {
             followers[index].position = (journal.oldest, journal.time(at: journal.oldest))
-            (followers[index].isAtHead, followers[index].isLeader) = (false, false)
+            (followers[index].isAtHead, followers[index].isUpToDate) = (false, false)
             subscription.followsHole = true
         }
         let hasEntries = !buffer.isEmpty && subscription.canSend(context)

@@ -84,7 +84,7 @@ extension ChangeFilter {
             && scope?.contains(entry.key.bytes) != false
     }
 
-    /// Prefixes with one of which every selected key begins.
+    /// The prefixes of the selected keys. Every such key begins with one of them.
     var keyPrefixes: [[UInt8]] {
         guard prefix.isEmpty, let scope else { return [prefix] }
         let prefixes = scope.entries.flatMap { entry in

@@ -1,4 +1,5 @@
-/// A trie that finds the owners of a key's prefixes, in time independent of the other prefixes.
+/// A trie that finds the readers whose prefixes match a key, in time independent of the other
+/// prefixes. An *owner* here is the reader that has registered a prefix, not a node.
 struct PrefixTrie {
     private struct Vertex {
         /// The first child and the next sibling; 0, the root, stands for none.

@@ -7,7 +7,7 @@ struct KeyListing {
     enum Step { case nextBatch, nextGrep, done }
 
     private(set) var page: KeyListingPage
-    /// The query of each grep. It runs at QUORUM unless the owner changes that.
+    /// The query of each grep. It runs at QUORUM unless the caller changes that.
     var query: GrepQuery
     /// The summary of the latest grep. The page ends with the first that is incomplete.
     private(set) var summary = GrepSummary()
@@ -24,7 +24,7 @@ struct KeyListing {
 
     /// - Parameters:
     ///   - maxBytes: The size of the entries at which the page ends.
-    ///   - entryOverhead: The bytes that an entry counts for, besides its name.
+    ///   - entryOverhead: The size that is counted for each entry in addition to its name.
     init(
         prefix: [UInt8], delimiter: [UInt8] = [], limit: Int, cursor: String? = nil,
         maxBytes: Int = 1 << 20, entryOverhead: Int = 0
