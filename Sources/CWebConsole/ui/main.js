@@ -55,7 +55,8 @@ function focusSearch(event) {
   document.getElementById("pattern")?.select();
 }
 
-session.onLoginNeeded = (wasRefused) => show((signal) => showLogin(main, wasRefused, route, signal));
+session.onLoginNeeded = (wasRefused) =>
+  show((signal) => showLogin(main, wasRefused, route, signal));
 session.onRefusal = () => (logIn.hidden = Boolean(session.token));
 logIn.addEventListener("click", () => session.onLoginNeeded(false));
 logOut.addEventListener("click", () => {
