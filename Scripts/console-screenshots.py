@@ -78,14 +78,14 @@ def main():
         for key, text in EXISTING.items():
             nodes[0].request("PUT", f"/v1/keys/{key}", text)
         query = "?q=" + quote("timed? ?out|refused") + "&prefix=shop/&follow=true"
-        with console(browser, nodes[0], query, **screen(870, "light")) as page:
+        with console(browser, nodes[0], query, **screen(915, "light")) as page:
             expect(page.locator(".results .hit")).to_have_count(len(EXISTING))
             for key, text in NEW.items():
                 nodes[1].request("PUT", f"/v1/keys/{key}", text)
                 expect(page.locator(".live")).to_contain_text(key)
             save(page, "search")
 
-        nodes[0].tool("config", "set", "rebalance-bandwidth", "160k")
+        nodes[0].tool("config", "set", "rebalance-bandwidth", "110k")
         nodes[0].request("POST", "/v1/jobs", """{"action": "expire", "ttl_ms": 86400000,
             "pattern": "superseded", "prefix": "docs/", "id": "old-decisions"}""")
         seed = ["--seeds", f"127.0.0.1:{nodes[0].rpc}", "--gossip-preset", "local"]
@@ -94,7 +94,7 @@ def main():
         load.start()
         try:
             fourth.start()
-            with console(browser, nodes[0], "?view=cluster", **screen(960, "dark")) as page:
+            with console(browser, nodes[0], "?view=cluster", **screen(1050, "dark")) as page:
                 curve = page.locator(".curve").first
                 wait_until("the charts are full", lambda: curve.get_attribute("d").count("L") > 11)
                 save(page, "cluster")
