@@ -204,7 +204,8 @@ extension JournalInspectReply: DecodablePeerMessage {
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 43 * items.count)
         for item in items {
-            body.write(flags: item.isUnread, item.isExpiryUnread, item.state != nil)
+            body.write(
+                flags: item.isUnread, item.isExpiryUnread, item.state != nil, item.isInJournal)
             body.write(time: item.floor)
             body.write(item.stablePoint.rawValue)
             item.state?.write(to: &body)
@@ -216,14 +217,15 @@ extension JournalInspectReply: DecodablePeerMessage {
         var reader = ByteReader(Array(body))
         self.init(items: [])
         while let flags = reader.readUInt8() {
-            guard flags < 8, let floor = reader.readTime(), let stable = reader.readUInt64()
+            guard flags < 16, let floor = reader.readTime(), let stable = reader.readUInt64()
             else { return nil }
             let state = flags & 4 == 0 ? nil : ChangedState(reading: &reader)
             guard flags & 4 == 0 || state != nil else { return nil }
             items.append(
                 Item(
                     state: state, isUnread: flags & 1 != 0, isExpiryUnread: flags & 2 != 0,
-                    floor: floor.unlessZero, stablePoint: HybridTimestamp(rawValue: stable)))
+                    isInJournal: flags & 8 != 0, floor: floor.unlessZero,
+                    stablePoint: HybridTimestamp(rawValue: stable)))
         }
     }
 }

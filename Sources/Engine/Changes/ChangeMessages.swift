@@ -187,6 +187,8 @@ struct JournalInspectReply: Equatable {
         var isUnread = false
         /// Whether the journal has an expiry of the key at or after the position.
         var isExpiryUnread = false
+        /// Whether the journal still has the write or the delete that produced `state`.
+        var isInJournal = false
         /// The partition's floor; see `JournalCoverage`. It is nil if the partition has no interval
         /// or the journal does not contain the position. The reply then does not show that the
         /// reader has any version.

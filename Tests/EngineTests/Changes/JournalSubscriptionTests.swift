@@ -218,6 +218,7 @@ struct JournalSubscriptionTests {
         #expect(items.map(\.state?.kind) == [.set, .expire, .delete, nil])
         #expect(items.map(\.isUnread) == [false, false, true, false])
         #expect(items.map(\.isExpiryUnread) == [false, true, false, false])
+        #expect(items.map(\.isInJournal) == [false, true, true, false])
         #expect(items.allSatisfy { $0.floor == first.oldestTime + VersionClock.tolerance })
         let unknown = reader.inspect(["read"], from: JournalPosition(journal: 2, offset: 1))
         #expect(unknown.map(\.isUnread) == [true] && unknown[0].floor == nil)

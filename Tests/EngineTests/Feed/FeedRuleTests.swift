@@ -90,6 +90,14 @@ struct InspectionRuleTests {
         #expect(verdict(change, lost) == .deliver)
     }
 
+    @Test("an entry in the journal vouches only if the reader has begun at the oldest entry")
+    func entryInJournal() {
+        var (restarted, unchanged) = (reply(state(200), since: 300), reply(state(60)))
+        (restarted.item.isInJournal, unchanged.item.isInJournal) = (true, true)
+        #expect(verdict(state(200), restarted) == .drop)
+        #expect(verdict(state(60), unchanged) == .deliver)
+    }
+
     @Test("a version from before the start is dropped only if every quorum had it")
     func beforeStart() {
         let old = state(60)

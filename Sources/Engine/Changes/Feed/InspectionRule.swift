@@ -61,6 +61,8 @@ struct InspectionRule {
     private func wasJournaled(_ reply: Reply) -> Bool {
         guard let source = reply.source, let floor = reply.item.floor, let stored = reply.item.state
         else { return false }
+        // A journal that the reader has entered after its start was read from the oldest entry.
+        if reply.item.isInJournal, source.since > start { return true }
         if countsExpiry, stored.kind == .expire, !reply.item.isExpiryUnread,
             let expiry = stored.expiry,
             expiry > max(source.since, JournalCoverage.time(ofFloor: floor))

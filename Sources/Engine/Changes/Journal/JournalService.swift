@@ -264,6 +264,7 @@ extension JournalService {
         if item.state == nil, let latest = expiry ?? write, latest.version > entries.flushedUpTo {
             item.state = ChangedState(latest)
         }
+        item.isInJournal = write != nil && write?.version == item.state?.version
         return item
     }
 }
