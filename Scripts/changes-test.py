@@ -44,7 +44,8 @@ class Writer(threading.Thread):
     def run(self):
         began = time.monotonic()
         while not self.stopping.wait(max(0, began + self.count / self.rate - time.monotonic())):
-            self.write(200)
+            due = int((time.monotonic() - began) * self.rate) - self.count
+            self.write(min(max(200, due), 1000))
         self.achieved = self.count / (time.monotonic() - began)
 
     def write(self, count):
