@@ -26,6 +26,8 @@ package final class ChangeJournal {
         package var version: Version { slot.pointee.version }
         package var hash: KeyHash { slot.pointee.hash }
         package var contentType: ContentType { slot.pointee.contentType }
+        /// Whether the journal's `prefilter` rejected the value when the entry was appended.
+        package var isRuledOut: Bool { slot.pointee.isRuledOut }
         /// The journal's `now` when the entry was appended.
         package var time: WallTime { slot.pointee.time }
 
@@ -45,6 +47,7 @@ package final class ChangeJournal {
         let keyLength: UInt16
         let kind: Kind
         let contentType: ContentType
+        let isRuledOut: Bool
     }
 
     private struct Block {
@@ -61,6 +64,10 @@ package final class ChangeJournal {
     @exclusivity(unchecked) package var now: WallTime
     /// Set during a bulk copy, whose records are not journaled. Expiries are journaled even then.
     @exclusivity(unchecked) package var isPaused = false
+    /// Returns false for a key and a string that no followed grep can match. It runs during the
+    /// write, while the value is in the CPU's cache, and only for values of up to 2 KiB.
+    @exclusivity(unchecked) package var prefilter:
+        ((_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool)?
     /// The offset of the next entry.
     @exclusivity(unchecked) package private(set) var head: UInt64 = 0
     /// The offset of the oldest entry.
@@ -108,9 +115,17 @@ package final class ChangeJournal {
         !contentType.isHidden && !InternalKey.contains(key)
     }
 
+    @inline(__always)
+    func rulesOut(_ source: RecordWriter.Source) -> Bool {
+        guard let prefilter, source.kind == .value, source.value.count <= 2 << 10,
+            !source.contentType.isCollection
+        else { return false }
+        return !prefilter(source.key, source.value)
+    }
+
     package func append(
         _ kind: Kind, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ version: Version,
-        contentType: ContentType = .bytes, expiry: WallTime? = nil
+        contentType: ContentType = .bytes, expiry: WallTime? = nil, isRuledOut: Bool = false
     ) {
         let size = MemoryLayout<Slot>.stride + key.count
         if free.end - free.start < size { addBlock(fitting: size) }
@@ -121,7 +136,7 @@ package final class ChangeJournal {
         let slot = Slot(
             version: version, hash: hash, expiry: expiry ?? WallTime(milliseconds: 0), time: now,
             keyStart: UInt32(free.end), keyLength: UInt16(key.count), kind: kind,
-            contentType: contentType)
+            contentType: contentType, isRuledOut: isRuledOut)
         (base + free.start).initializeMemory(as: Slot.self, to: slot)
         free.start += MemoryLayout<Slot>.stride
         head += 1

@@ -118,7 +118,8 @@ package struct KeyChangeBuffer {
             let isDelete = source.kind == .tombstone && source.expiry == nil
             journal.append(
                 isDelete ? .delete : .set, source.key, hash, source.version,
-                contentType: isDelete ? .bytes : source.contentType, expiry: source.expiry)
+                contentType: isDelete ? .bytes : source.contentType, expiry: source.expiry,
+                isRuledOut: journal.rulesOut(source))
         }
         guard filter > .none || !watched.isEmpty else { return }
         var kind: KeyChange.Kind =

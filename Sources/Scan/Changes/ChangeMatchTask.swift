@@ -3,7 +3,7 @@ package import GrepvineStorage
 
 /// An instruction from a node to its `ChangeMatcher`. Commands are handled in order.
 package enum ChangeMatchCommand: Sendable {
-    /// Registers the query of a followed grep under an ID that is not in use. The query's paging
+    /// Registers the query of a followed grep under an ID above all earlier ones. The query's paging
     /// limits, cursor, consistency and required versions are ignored.
     case follow(UInt64, GrepQuery)
     /// Releases a follower. Outcomes of its earlier tasks may still arrive.
@@ -14,9 +14,6 @@ package enum ChangeMatchCommand: Sendable {
 }
 
 /// Changed documents, and the followers whose queries are to be matched against them.
-///
-/// A task has a fixed cost of some microseconds, so a node should put all followers that are ready
-/// into one task, and start at most one task per `minInterval` unless the previous one was full.
 package struct ChangeMatchTask: Sendable {
     /// The start position and the limits of one follower in a task.
     package struct Follower: Sendable {
@@ -68,8 +65,6 @@ package struct ChangeMatchTask: Sendable {
     /// The total size of the documents.
     package private(set) var bytes = 0
 
-    /// The interval between tasks at which their fixed cost is negligible.
-    package static let minInterval = Duration.milliseconds(3)
     /// The size of the largest record that is copied. Larger ones need a snapshot, which suspends
     /// overwriting in place.
     static let maxCopiedBytes = 64 << 10

@@ -90,7 +90,9 @@ package final class ChangeMatcher {
             }
             pending += job.outcomes.map(\.follower)
         }
-        reports.append(ChangeMatchReport(task: task.id, outcomes: outcomes, pending: pending))
+        let update = queries.takePrefilterUpdate()
+        reports.append(
+            ChangeMatchReport(task: task.id, outcomes: outcomes, pending: pending, update: update))
     }
 
     /// Gives a job one turn. Returns true if it has ended, and otherwise queues it again.

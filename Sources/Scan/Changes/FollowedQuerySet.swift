@@ -12,6 +12,9 @@ struct FollowedQuerySet {
     /// The queries by their number in `patterns`.
     private var members: [FollowedQuery?] = []
     private var patterns = PatternSet()
+    private var lastFollower: UInt64 = 0
+    /// The generation of `patterns` that the node has; nil if the followers have changed since.
+    private var reportedGeneration: Int?
 
     /// The size above which a collection is left to the jobs, because the shared pass cannot be
     /// interrupted.
@@ -22,6 +25,7 @@ struct FollowedQuerySet {
 
     mutating func add(_ id: UInt64, _ query: GrepQuery) {
         remove(id)
+        lastFollower = max(lastFollower, id)
         let query = FollowedQuery.normalized(query)
         do throws(PatternError) {
             if queries[query] == nil { queries[query] = try FollowedQuery(query, in: &patterns) }
@@ -35,6 +39,7 @@ struct FollowedQuerySet {
     }
 
     mutating func remove(_ id: UInt64) {
+        reportedGeneration = nil
         invalid.removeAll { $0.follower == id }
         guard let followed = followers.removeValue(forKey: id) else { return }
         followed.followers.removeAll { $0 == id }
@@ -46,6 +51,15 @@ struct FollowedQuerySet {
     /// Returns the outcomes of a task's followers whose queries do not compile.
     func failures(in task: ChangeMatchTask) -> [ChangeMatchOutcome] {
         invalid.filter { task.follower($0.follower) != nil }
+    }
+
+    /// Returns the prefilter for the node, if it has changed. Call it after `jobs(for:)`.
+    mutating func takePrefilterUpdate() -> ChangeMatchReport.PrefilterUpdate? {
+        guard reportedGeneration != patterns.generation else { return nil }
+        reportedGeneration = patterns.generation
+        // An invalid query is reported only by a task, so it must not run out of documents.
+        return .init(
+            prefilter: invalid.isEmpty ? patterns.prefilter : nil, lastFollower: lastFollower)
     }
 
     /// Adapts to the cost and the misses of a finished job.

@@ -123,10 +123,33 @@ struct LiteralSetScanner: Sendable {
     func scan(
         _ text: UnsafeRawBufferPointer, number: Int, _ marks: inout [Int], into owners: inout [Int]
     ) -> Bool {
+        let budget = 64 + 8 * entries.count + text.count
+        return unsafe forEachCandidate(in: text, budget: budget) { entry, start in
+            if marks[entry.owner] != number, unsafe matches(entry, at: start, in: text) {
+                marks[entry.owner] = number
+                owners.append(entry.owner)
+            }
+            return true
+        }
+    }
+
+    /// Returns false if `text` contains no literal. It gives up much earlier than `scan`.
+    func mayContainLiteral(_ text: UnsafeRawBufferPointer) -> Bool {
+        unsafe !forEachCandidate(in: text, budget: 64 + text.count / 8) { entry, start in
+            unsafe !matches(entry, at: start, in: text)
+        }
+    }
+
+    /// Calls `body` with each entry whose window may be in `text`, and the offset of that window.
+    /// Returns false if `body` does, or if the lookups and comparisons exceed the budget.
+    @inline(__always)
+    private func forEachCandidate(
+        in text: UnsafeRawBufferPointer, budget: Int, _ body: (Entry, Int) -> Bool
+    ) -> Bool {
         guard !entries.isEmpty, text.count >= width else { return true }
-        var (offset, budget) = (0, 8 * entries.count + text.count / 2)
+        var (offset, budget) = (0, budget)
         while case (let found, let mask)? = unsafe nextGram(in: text, from: offset) {
-            offset = found + stride
+            (offset, budget) = (found + stride, budget - mask.nonzeroBitCount)
             var rest = mask
             while rest != 0 {
                 let start = found - rest.trailingZeroBitCount
@@ -137,10 +160,7 @@ struct LiteralSetScanner: Sendable {
                 while next >= 0 {
                     let entry = entries[next]
                     (next, budget) = (entry.next, budget - 1 - entry.range.count / 16)
-                    guard marks[entry.owner] != number, unsafe matches(entry, at: start, in: text)
-                    else { continue }
-                    marks[entry.owner] = number
-                    owners.append(entry.owner)
+                    guard budget >= 0, body(entry, start) else { return false }
                 }
             }
             if budget < 0 { return false }

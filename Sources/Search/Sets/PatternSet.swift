@@ -36,6 +36,8 @@ package struct PatternSet: Sendable {
     private var scanner = LiteralSetScanner([])
     /// Whether `scanner` and the lists below predate a change of `members`.
     private var isStale = false
+    /// The number of times that `scanner` has been built.
+    package private(set) var generation = 0
     /// The members that `scanner` looks for.
     private var scanned: [Int] = []
     /// The members that are candidates for every string, for every string with a backslash, and
@@ -57,6 +59,13 @@ package struct PatternSet: Sendable {
 
     /// The numbers of all members.
     package var all: [Int] { members.indices.filter { members[$0] != nil } }
+
+    /// A test that covers all members; nil if one has no literal, or if the members have changed
+    /// since the last search.
+    package var prefilter: LiteralPrefilter? {
+        guard !isStale, scanned.count == all.count else { return nil }
+        return LiteralPrefilter(scanner: scanner, passesEscapes: !unfilteredWithEscapes.isEmpty)
+    }
 
     /// Adds a query and returns its number, which is the lowest one not in use.
     package mutating func insert(_ query: GrepQuery) throws(PatternError) -> Int {
@@ -152,7 +161,7 @@ package struct PatternSet: Sendable {
     }
 
     private mutating func rebuild() {
-        isStale = false
+        (isStale, generation) = (false, generation + 1)
         (scanned, unfiltered, unfilteredWithEscapes, unfilteredInCollections) = ([], [], [], [])
         var literals: [(bytes: [UInt8], owner: Int)] = []
         for case (let number, let member?) in members.enumerated() {

@@ -52,7 +52,7 @@ final class JournalReader {
         while idleSteps < 3 {
             let count = batches[id]?.count
             grant(id)
-            advance(.milliseconds(2))
+            advance(PassPacing.minInterval)
             idleSteps = batches[id]?.count == count ? idleSteps + 1 : 0
         }
         return (batches[id] ?? []).dropFirst(first).flatMap(\.entries).map(\.content)

@@ -114,7 +114,7 @@ struct JournalSubscriptionTests {
         reader.subscribe(ChangeFilter(prefix: Array("quiet".utf8)))
         for _ in 0..<3 {
             reader.append(5000)
-            reader.advance(.milliseconds(2))
+            reader.advance(PassPacing.minInterval)
         }
         reader.grant()
         reader.advance(.milliseconds(300))

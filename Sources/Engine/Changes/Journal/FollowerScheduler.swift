@@ -23,6 +23,8 @@ struct FollowerScheduler {
         /// Whether `position` was the head when the last task began.
         var isAtHead: Bool
         var isUpToDate: Bool
+        /// The offset from which the journal's prefilter has covered the follower's query.
+        var filteredFrom = UInt64.max
         /// The ID of the running or last task, by which the followers that are behind take turns.
         var task: UInt64 = 0
         var isInTask = false
@@ -62,6 +64,9 @@ struct FollowerScheduler {
     private var spare: ChangeMatchTask?
     private var selected: [ChangeJournal.Entry] = []
     private var prefetches: [RecordStore.Prefetch] = []
+
+    /// Whether a task of the last pass has ended before the head.
+    private(set) var hasBacklog = false
 
     var count: Int { followers.count }
 
@@ -118,6 +123,7 @@ extension FollowerScheduler {
         _ journal: ChangeJournal, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard unreported.isEmpty else { return }
+        hasBacklog = false
         let offsets = journal.oldest..<journal.head
         var next: (task: UInt64, offset: UInt64)?
         for follower in followers where !follower.isUpToDate && follower.isReady(at: offsets) {
@@ -142,6 +148,7 @@ extension FollowerScheduler {
         var match = ChangeMatchTask(id: task.id, time: context.now.wall, reusing: spare.take())
         let end = fill(&match, &task, from: start, journal, context, replica)
         (task.end, task.reachesHead) = ((end, journal.time(at: end)), end == journal.head)
+        if !task.reachesHead { hasBacklog = true }
         for index in followers.indices where followers[index].isReady(at: start..<end) {
             let follower = followers[index]
             guard forUpToDate || task.reachesHead || !follower.isUpToDate else { continue }
@@ -192,19 +199,22 @@ extension FollowerScheduler {
         }
     }
 
-    /// Sets `selected` to the writes under any follower's prefix, and notes the flushes.
+    /// Sets `selected` to the writes that may concern a follower, and notes the flushes.
     private mutating func select(
         _ offsets: Range<UInt64>, of journal: ChangeJournal, _ task: inout PendingTask
     ) {
-        let trie = trie ?? PrefixTrie(buffers.map(\.subscription.filter.keyPrefixes))
-        self.trie = trie
+        let trie = currentTrie()
+        var filteredFrom: UInt64 = 0
+        for follower in followers where follower.isReady(at: offsets) {
+            filteredFrom = max(filteredFrom, follower.filteredFrom)
+        }
         selected.removeAll(keepingCapacity: true)
         prefetches.removeAll(keepingCapacity: true)
         for offset in offsets {
             let entry = journal[offset]
             if entry.kind == .flush {
                 task.notices.append((Entry(.flush(entry.version), of: entry), .bytes))
-            } else if entry.kind == .set,
+            } else if entry.kind == .set, !entry.isRuledOut || offset < filteredFrom,
                 trie.containsOwner(ofPrefixOf: entry.key, where: { _ in true })
             {
                 selected.append(entry)
@@ -213,11 +223,33 @@ extension FollowerScheduler {
         }
     }
 
+    private mutating func currentTrie() -> PrefixTrie {
+        let trie = trie ?? PrefixTrie(buffers.map(\.subscription.filter.keyPrefixes))
+        self.trie = trie
+        return trie
+    }
+
+    /// Replaces the journal's prefilter. Each one covers all followers that earlier ones covered.
+    private mutating func install(
+        _ update: ChangeMatchReport.PrefilterUpdate, in journal: ChangeJournal
+    ) {
+        journal.prefilter = nil
+        guard let prefilter = update.prefilter else { return }
+        let trie = currentTrie()
+        journal.prefilter = { key, value in
+            trie.containsOwner(ofPrefixOf: key, where: { _ in true }) && prefilter.mayMatch(value)
+        }
+        for index in followers.indices where followers[index].id <= update.lastFollower {
+            followers[index].filteredFrom = min(followers[index].filteredFrom, journal.head)
+        }
+    }
+
     /// Buffers the hits of a report. Returns the subscriptions whose queries have failed.
     mutating func record(_ report: ChangeMatchReport, _ journal: ChangeJournal)
         -> [JournalSubscription]
     {
         guard let task = tasks.first(where: { $0.id == report.task }) else { return [] }
+        if let update = report.update { install(update, in: journal) }
         var failed: [JournalSubscription] = []
         for outcome in report.outcomes {
             guard let index = index(of: outcome.follower) else { continue }

@@ -9,8 +9,6 @@ struct JournalService {
     /// The limits on all subscriptions, and on those of followed greps.
     static let maxSubscriptions = 4096
     static let maxFollowers = 1024
-    /// The shortest time between two passes over new entries, which keeps batches large under load.
-    private static let passInterval = ChangeMatchTask.minInterval
     /// The number of entries that one lookup may have to index. A journal of the default size has
     /// fewer, and is indexed only on demand.
     private static let maxUnindexed: UInt64 = 1 << 20
@@ -19,6 +17,7 @@ struct JournalService {
     private(set) var subscriptions: [JournalSubscription.ID: JournalSubscription] = [:]
     private var router = ChangeRouter()
     private var followers = FollowerScheduler()
+    private var pacing = PassPacing()
 
     private var activeUntil = Instant.start
     private var nextAnnouncement = Instant.start
@@ -42,9 +41,12 @@ struct JournalService {
         let (entries, now) = (journal.entries, context.now.instant)
         let hasWork = entries.head != passedHead || hasPendingPass(entries)
         if hasWork && now >= nextPass || router.hasLostEntries(entries) {
-            (passedHead, nextPass) = (entries.head, now + Self.passInterval)
             router.route(entries)
             followers.startTasks(entries, &context, replica)
+            pacing.update(head: entries.head, now: now)
+            let isUrgent = followers.count == 0 || followers.hasBacklog || router.isBehind
+            passedHead = entries.head
+            nextPass = now + (isUrgent ? PassPacing.minInterval : pacing.interval)
         }
         let isReading = router.serve(journal, &context, replica)
         followers.serve(journal, &context)
@@ -103,7 +105,7 @@ extension JournalService {
         else { return }
         journal = ActiveJournal(&context)
         replica.keyChanges.journal = journal?.entries
-        (router, passedHead) = (ChangeRouter(), 0)
+        (router, pacing, passedHead) = (ChangeRouter(), PassPacing(), 0)
         context.log(.info, "journal-started")
     }
 
@@ -207,6 +209,7 @@ extension JournalService {
             router.remove(subscription)
         } else {
             followers.remove(subscription, &context)
+            if followers.count == 0 { journal?.entries.prefilter = nil }
         }
     }
 
