@@ -9,11 +9,13 @@ a tenth match. One process writes and follows, so both times come from one clock
 measured beside ordinary greps, and beside followers whose patterns keep the match threads busy.
 
 The cost compares clusters that have 100 followers with one that has none, and that one with OLD, a
-build without the change feed. One write in a hundred matches. valkey-benchmark, which must be on
-PATH, loads the clusters in turn, in many short rounds because the speed of a shared machine
-drifts. A round's CPU time runs until every follower has caught up. A second cluster without
-followers is the control: its cost shows the error of the method. All servers share one core.
-They build no search index, because that work would fall into the rounds of other clusters.
+build without the change feed. The followers differ in the kind of their patterns and in the share
+of the writes that match. valkey-benchmark, which must be on PATH, loads the clusters in turn, in
+short rounds because the speed of a shared machine drifts. A second cluster without followers is
+the control: its cost shows the error of the method.
+
+All servers share one core, so the matching on all three owners counts against the writers. They
+build no search index, because that work would fall into the rounds of other clusters.
 """
 
 import collections
@@ -39,17 +41,26 @@ from comparison import HOST, Failure, encode, print_table  # noqa: E402
 FOLLOWERS = 100
 KEYS = 100_000
 WRITES_PER_SECOND = 10_000
-# Follower n matches the ten orders whose numbers are n followed by one digit.
-PATTERNS = {
-    "literal": lambda n: f"order-{n:011}",
-    "regex": lambda n: rf"(?i)\border-{n:011}\d \w+=(paid|sent)",
-    "no literal": lambda n: r"\W[0a-e]{8}" + "".join(f"[{d}a-e]" for d in f"{n:03}") + r"\d\s",
+# The kind of a setup's patterns, the order that follower n matches, and the percentage of the
+# writes that match. Orders from KEYS on occur only in probes.
+Setup = collections.namedtuple("Setup", "pattern order percent")
+SETUPS = {
+    "regexes, no hits": Setup(
+        lambda n: rf"(?i)\border-{KEYS + n:012} \w+=(paid|sent)", lambda n: KEYS + n, 0),
+    "literals, 0.1 % hits": Setup(lambda n: f"order-{n * 10:012}", lambda n: n * 10, 0.1),
+    "regexes, 1 % hits": Setup(
+        lambda n: rf"(?i)\border-{n:011}\d \w+=(paid|sent)", lambda n: n * 10, 1),
+    "no literals, 1 % hits": Setup(
+        lambda n: r"\W[0a-e]{8}" + "".join(f"[{d}a-e]" for d in f"{n:03}") + r"\d\s",
+        lambda n: n * 10, 1),
 }
 # A pattern with too many states for a DFA. It takes seconds for each megabyte of letters.
 EXPENSIVE = "[a-m].{1000}.{1000}.{%d}[n-z]{40}"
 FILLER = "time=2026-12-27T10:15:00Z level=info service=checkout message=request finished, "
-# The number of requests in a round, by pipeline depth. A round takes about a quarter of a second.
-REQUESTS = {16: 30_000, 1: 8000}
+# The number of requests in a round, by pipeline depth. A round takes less than half a second.
+REQUESTS = {16: 100_000, 1: 16_000}
+# The number of writes that fill a journal of the default size. Until then it causes page faults.
+JOURNAL_ENTRIES = 1_000_000
 
 
 def document(order, size):
@@ -191,7 +202,7 @@ def p99(values):
 
 
 def measure_delay(options, goals):
-    rows = []
+    rows, pattern = [], SETUPS["regexes, 1 % hits"].pattern
     for name, count, background in [
             ("1 follower", 1, None), (f"{FOLLOWERS} followers", FOLLOWERS, None),
             ("  beside full scans", FOLLOWERS, grepping),
@@ -200,7 +211,7 @@ def measure_delay(options, goals):
             cluster = start_nodes(stack, comparison.DEFAULT_BINARY)
             if background:
                 stack.enter_context(background(cluster))
-            followers = Followers(stack, cluster, map(PATTERNS["regex"], range(count)))
+            followers = Followers(stack, cluster, map(pattern, range(count)))
             writer = PacedWriter(stack, cluster.members[0].resp, followers)
             writer.delays(1.5)
             rounds = [writer.delays(1) for _ in range(options.delay_rounds)]
@@ -236,41 +247,48 @@ def load(cluster, depth, requests, size, followers=None):
     return float(output.splitlines()[-1].rsplit('","', 7)[1])
 
 
-def run_round(cluster, followers, depth, size):
-    """Returns the writes per second, and the writes per second of the servers' CPU time."""
-    if followers:
-        followers.poll(0)
-    start, hits = sum(comparison.cpu_times(cluster)), followers and followers.hits
-    rate = load(cluster, depth, REQUESTS[depth], size, followers)
-    # Each owner matches in order, so these hits show that all earlier writes have been matched.
-    keys = [b"probe%d" % next(PacedWriter.probes) for _ in range(FOLLOWERS)]
+def probe(cluster, followers, orders, size):
+    """Writes documents and waits for their hits, which follow those of all earlier writes."""
+    keys = [b"probe%d" % next(PacedWriter.probes) for _ in orders]
     with comparison.Connection(cluster.members[0].resp) as connection:
         connection.socket.sendall(b"".join(
-            encode("SET", key, document(f"{number * 10:012}", size))
-            for number, key in enumerate(keys)))
+            encode("SET", key, document(f"{order:012}", size)) for key, order in zip(keys, orders)))
         if any(connection.reply() != b"OK" for _ in keys):
             raise Failure("a write failed")
     if followers:
         followers.await_hits(keys)
-        if followers.hits - hits < FOLLOWERS + REQUESTS[depth] / 300:
-            raise Failure(f"only {followers.hits - hits} hits arrived in a round")
-    return rate, REQUESTS[depth] / (sum(comparison.cpu_times(cluster)) - start)
+
+
+def run_round(cluster, followers, setup, depth, size):
+    """Returns the writes per second, and the writes per second of the servers' CPU time."""
+    orders = [setup.order(number) if setup else 0 for number in range(FOLLOWERS)]
+    if followers:
+        followers.poll(0)
+    start, hits = sum(comparison.cpu_times(cluster)), followers and followers.hits
+    rate = load(cluster, depth, REQUESTS[depth], size, followers)
+    # The CPU time includes the work that the writes have left, but not a probe of every follower.
+    probe(cluster, followers, orders[:1], size)
+    used = sum(comparison.cpu_times(cluster)) - start
+    probe(cluster, followers, orders[1:], size)
+    if followers and followers.hits - hits < FOLLOWERS + REQUESTS[depth] * setup.percent // 1000:
+        raise Failure(f"only {followers.hits - hits} hits arrived in a round")
+    return rate, REQUESTS[depth] / used
 
 
 def measure_cost(options, stack, goals):
     builds = {"old": options.old} if options.old else {}
-    builds.update(dict.fromkeys(["none", "control", *PATTERNS], comparison.DEFAULT_BINARY))
-    setups = {}
+    builds.update(dict.fromkeys(["none", "control", *SETUPS], comparison.DEFAULT_BINARY))
+    clusters = {}
     for name, binary in builds.items():
-        cluster = start_nodes(stack, binary)
-        load(cluster, 16, 3 * KEYS, options.size)
-        setups[name] = [cluster, None]
-    for name, pattern in PATTERNS.items():
-        setups[name][1] = Followers(stack, setups[name][0], map(pattern, range(FOLLOWERS)))
+        cluster, setup, followers = start_nodes(stack, binary), SETUPS.get(name), None
+        if setup:
+            followers = Followers(stack, cluster, map(setup.pattern, range(FOLLOWERS)))
+        load(cluster, 16, JOURNAL_ENTRIES, options.size, followers)
+        clusters[name] = (cluster, followers, setup)
     for depth in REQUESTS:
         samples = comparison.alternate(options.rounds + 1, {
-            name: lambda setup=setup: run_round(*setup, depth, options.size)
-            for name, setup in setups.items()})
+            name: lambda cluster=cluster: run_round(*cluster, depth, options.size)
+            for name, cluster in clusters.items()})
         report_cost(depth, {name: rounds[1:] for name, rounds in samples.items()}, goals)
 
 
@@ -287,7 +305,7 @@ def report_cost(depth, samples, goals):
                     for own, other in zip(rounds, samples[base])])
                 for column in (0, 1))
             row[3:] = [base, f"{loss:+.1f} ± {margin:.1f}", f"{cpu_loss:+.1f} ± {cpu_margin:.1f}"]
-            if name in PATTERNS:
+            if name in SETUPS:
                 goals.at_most(f"loss in %: {name}, pipeline {depth}", max(loss, cpu_loss), 15)
             elif name == "none":
                 goals.at_most(f"loss in % without followers, pipeline {depth}", loss, margin)
@@ -309,8 +327,8 @@ def measure(options, stack, goals):
 def main():
     parser = comparison.argument_parser(__doc__)
     parser.add_argument("--only", choices=["delay", "cost"])
-    parser.add_argument("--rounds", type=int, default=30, help="the rounds of each cluster")
-    parser.add_argument("--delay-rounds", type=int, default=10, help="the seconds of each case")
+    parser.add_argument("--rounds", type=int, default=12, help="the rounds of each cluster")
+    parser.add_argument("--delay-rounds", type=int, default=8, help="the seconds of each case")
     parser.add_argument("--size", type=int, default=100, help="the bytes of a value, for the cost")
     options = parser.parse_args()
     if not shutil.which("valkey-benchmark"):

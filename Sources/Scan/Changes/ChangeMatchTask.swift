@@ -3,8 +3,8 @@ package import GrepvineStorage
 
 /// An instruction from a node to its `ChangeMatcher`. Commands are handled in order.
 package enum ChangeMatchCommand: Sendable {
-    /// Registers the query of a followed grep under an ID above all earlier ones. The query's paging
-    /// limits, cursor, consistency and required versions are ignored.
+    /// Registers the query of a followed grep under an ID above all earlier ones. The query's
+    /// paging limits, cursor, consistency and required versions are ignored.
     case follow(UInt64, GrepQuery)
     /// Releases a follower. Outcomes of its earlier tasks may still arrive.
     case unfollow(UInt64)
