@@ -7,6 +7,7 @@ Without names, all checks run. GREPVINE_BINARY is the binary (default .build/rel
 exit code is 1 if a check fails; the directory with the logs and a screenshot is then kept.
 """
 
+import os
 import pathlib
 import re
 import sys
@@ -101,6 +102,7 @@ def search(browser):
         page.fill("#pattern", "abc")
         shows(page, "mark", ["abc"], "a slow search does not delay the next")
         check(any("slow" in url for url in cancelled), "the slow search is cancelled", cancelled)
+        held[0].abort()
 
         page.goto(nodes[0].url)
         page.get_by_role("link", name="notes/").click()
@@ -154,7 +156,7 @@ def documents(browser):
         page.goto(f"{nodes[0].url}/ui/?q=huge")
         shows(page, ".hit h2", ["k" * 250 + "…" + "k" * 250], "a very long key is shortened")
         for query, text in [("key_bytes=%3Cb%3E", "Invalid address"), ("key=..", "cannot be shown"),
-                            ("key=../../metrics", "No such key"), ("q=a&cursor=x", "cursor"),
+                            ("key=../../metrics", "No such key"), ("q=a&cursor=x", "corrupt"),
                             ("key=long&line=-1&from=1e99&context=x", "Lines 1–500")]:
             page.goto(f"{nodes[0].url}/ui/?{query}")
             shows(page, "main", text, f"the address ?{query} is harmless")
@@ -174,7 +176,7 @@ def documents(browser):
 
 
 def follow(browser):
-    with Cluster() as nodes:
+    with Cluster("--journal-memory", "1MB") as nodes:
         store(nodes[1], {"log/old": "error 0"})
         with console(browser, nodes[0], "?q=error") as page:
             page.get_by_role("switch", name="Follow").check()
@@ -202,6 +204,12 @@ def follow(browser):
             shows(page, ".live", "1,004 matching writes", "a burst is counted")
             shows(page, ".live .hit .note", [re.compile("first 10 lines")] * 50,
                   "and the page keeps a bounded part of it")
+
+            set_hidden(page, True)
+            expect(page.locator(".live")).to_contain_text("Paused")
+            store(nodes[1], {f"{n:01000}": "more keys than the journals hold" for n in range(3000)})
+            set_hidden(page, False)
+            shows(page, ".live .notice", "matches may be missing", "a gap is reported")
 
             for pattern in ["e", "er", "err("]:
                 page.fill("#pattern", pattern)
@@ -266,6 +274,20 @@ def cluster(browser):
         expect(page.locator(".title")).to_contain_text("Unhealthy")
         nodes[0].kill()
         shows(page, "main", "The figures are from", "the page marks figures that are outdated")
+
+
+def cores(browser):
+    # Each core takes the next port, so these are below the range from which the kernel chooses.
+    base = 20_000 + 30 * (os.getpid() % 400)
+    node = Node("n", [base, base + 10, base + 20], ["--cores", "2", "--resp-mode", "cluster"])
+    try:
+        node.start()
+        wait_until("the node is ready", node.is_ready)
+        with console(browser, node, "?view=cluster") as page:
+            shows(page, ".members", "2 of 2 up", "each core is a member")
+            shows(page, ".legend dd", ["1,024", "0", "0", "0"], "one machine lacks no replica")
+    finally:
+        node.kill()
 
 
 def login(browser):
@@ -356,7 +378,7 @@ def access(browser):
 
 
 checks = {body.__name__: body
-          for body in [search, documents, follow, cluster, login, anonymous, access]}
+          for body in [search, documents, follow, cluster, cores, login, anonymous, access]}
 names = sys.argv[1:] or list(checks)
 if not set(names) <= set(checks):
     sys.exit(f"usage: console-test.py [NAME...]; the names are {', '.join(checks)}")

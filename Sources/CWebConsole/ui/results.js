@@ -89,7 +89,7 @@ export async function search(query, cursor, signal) {
     return documentCard(key, hits, query, count(lines, "line"));
   });
   const place = ["No document", query.prefix && [" below ", h("code", query.prefix)]];
-  const isEmpty = summary.complete && !cards.length && !cursor;
+  const isEmpty = summary.complete && !cards.length && !cursor && !query.follow;
   return {
     summary: summaryLine(summary, query, Boolean(cursor)),
     content: [

@@ -16,9 +16,11 @@ export const colourOf = ({ index }) => `member-${index % 8}`;
 
 function stateOf(owners, topology, members) {
   const up = owners.filter((owner) => members[owner].condition === "up").length;
-  const holders = members.filter(({ targetPartitions }) => targetPartitions > 0).length;
+  // A cluster with few machines has fewer replicas than its replication factor.
+  const total = members.reduce((sum, { targetPartitions }) => sum + targetPartitions, 0);
+  const wanted = Math.floor(total / topology.owners.length);
   if (2 * up <= owners.length) return "minority";
-  return up < Math.max(owners.length, Math.min(topology.replicas, holders)) ? "reduced" : "full";
+  return up < Math.max(owners.length, wanted) ? "reduced" : "full";
 }
 
 /** Returns the partitions sorted by their owners, so that equal neighbours merge into one arc. */
