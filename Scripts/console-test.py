@@ -7,7 +7,6 @@ Without names, all checks run. GREPVINE_BINARY is the binary (default .build/rel
 exit code is 1 if a check fails; the directory with the logs and a screenshot is then kept.
 """
 
-import os
 import pathlib
 import re
 import sys
@@ -16,7 +15,8 @@ from urllib.parse import quote
 import redis
 from playwright.sync_api import expect
 
-from support import BINARY, Cluster, Node, check, finish, free_ports, run, run_checks, wait_until
+from support import (
+    BINARY, Cluster, Node, check, finish, free_port_pairs, free_ports, run, run_checks, wait_until)
 from support.browser import chromium, console
 
 PHONE = {"viewport": {"width": 360, "height": 700}}
@@ -277,9 +277,7 @@ def cluster(browser):
 
 
 def cores(browser):
-    # Each core takes the next port, so these are below the range from which the kernel chooses.
-    base = 20_000 + 30 * (os.getpid() % 400)
-    node = Node("n", [base, base + 10, base + 20], ["--cores", "2", "--resp-mode", "cluster"])
+    node = Node("n", free_port_pairs(3), ["--cores", "2", "--resp-mode", "cluster"])
     try:
         node.start()
         wait_until("the node is ready", node.is_ready)

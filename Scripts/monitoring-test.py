@@ -19,7 +19,7 @@ import urllib.parse
 import urllib.request
 
 from support import (
-    BINARY, ROOT, Cluster, Node, check, finish, free_ports, run, run_checks, wait_until)
+    BINARY, ROOT, Cluster, Node, check, finish, free_port_pairs, free_ports, run, run_checks, wait_until)
 
 DEPLOY = f"{ROOT}/deploy/prometheus"
 PASSWORD = secrets.token_hex(16)
@@ -116,12 +116,7 @@ def load(nodes, token):
 @contextlib.contextmanager
 def two_cores():
     """A secure process with two cores, which forms a cluster of its own."""
-    def is_free(port):
-        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
-            return True
-
-    candidates = free_ports(20)
-    ports = [port for port in candidates if port + 1 not in candidates and is_free(port + 1)][:3]
+    ports = free_port_pairs(3)
     node = Node("p", ports, ["--cores", "2", "--resp-mode", "cluster", "--cluster", "cores"],
                 tls_dir="certs")
     node.start()

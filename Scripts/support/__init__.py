@@ -1,5 +1,6 @@
 """Nodes on loopback, checks and deadlines for the test programs in Scripts."""
 
+import contextlib
 import http.client
 import os
 import shutil
@@ -66,6 +67,16 @@ def free_ports(count):
     for each in sockets:
         each.close()
     return ports
+
+
+def free_port_pairs(count):
+    """Returns free ports whose successors are free too, for a process with two cores."""
+    def is_free(port):
+        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            return True
+
+    ports = free_ports(count + 20)
+    return [port for port in ports if port + 1 not in ports and is_free(port + 1)][:count]
 
 
 class Node:
