@@ -19,7 +19,8 @@ import urllib.parse
 import urllib.request
 
 from support import (
-    BINARY, ROOT, Cluster, Node, check, finish, free_port_pairs, free_ports, run, run_checks, wait_until)
+    BINARY, ROOT, Cluster, Node, check, finish, free_port_pairs, free_ports, run, run_checks,
+    wait_until)
 
 DEPLOY = f"{ROOT}/deploy/prometheus"
 PASSWORD = secrets.token_hex(16)
