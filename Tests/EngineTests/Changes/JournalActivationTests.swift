@@ -17,6 +17,15 @@ struct JournalActivationTests {
             of: Partition(of: key), test.node.context, test.node.replica)
     }
 
+    /// Replaces the states that the node has from starting alone, so that recovery needs its peers.
+    private func resetPartitionStates(on test: TestNode) throws {
+        let topology = try #require(test.topology)
+        var states = PartitionStates()
+        states.adopt(topology, as: test.node.id)
+        test.node.replica.partitions = states
+        test.node.context.topologyVerifiedAt = .start
+    }
+
     @Test("the first reader activates all nodes, until the retention after the last has passed")
     func retention() {
         let reader = JournalReader { $0.timeouts.journalRetention = .seconds(1) }
@@ -66,13 +75,14 @@ struct JournalActivationTests {
     }
 
     @Test("recovery is not journaled, and raises the floor")
-    func recovery() {
+    func recovery() throws {
         let reader = JournalReader { $0.timeouts.operation = .milliseconds(100) }
         let (cluster, owner) = (reader.cluster, reader.owner)
         reader.send(JournalActivationMessage(remaining: .seconds(60)))
         cluster.delayed = nil
         cluster.run(for: .milliseconds(700))
         cluster.store("a", on: [1, 2])
+        try resetPartitionStates(on: owner)
         owner.change { $0.withReplica { $0.markDataLost(Partition(of: Key("a")), &$1) } }
         #expect(interval(of: "a", on: owner) == nil)
         _ = cluster.exchange()
@@ -83,11 +93,12 @@ struct JournalActivationTests {
     }
 
     @Test("a purge that a recovering replica has missed raises the floor, even if it is empty")
-    func missedPurge() {
+    func missedPurge() throws {
         let reader = JournalReader()
         let (owner, partition) = (reader.owner, Partition(of: Key("a")))
         reader.subscribe()
         reader.advance(.milliseconds(100))
+        try resetPartitionStates(on: owner)
         let limit = HybridTimestamp(owner.now.wall)
         owner.change { node in
             let states = node.replica.partitions

@@ -137,6 +137,21 @@ struct JournalSubscriptionTests {
         #expect(reader.batches[1]?.map(\.isAtHead) == [true, false, true])
     }
 
+    @Test("a large batch delays the next one, although the reader has given credit")
+    func pacing() {
+        let reader = JournalReader()
+        reader.subscribe(maxEntries: 600)
+        for number in 0..<601 { reader.write(Key("\(number)")) }
+        reader.grant()
+        reader.advance(.zero)
+        reader.advance(.milliseconds(3))
+        reader.grant()
+        reader.advance(.milliseconds(1))
+        #expect(reader.batches[1]?.map(\.entries.count) == [0, 600])
+        reader.advance(.milliseconds(10))
+        #expect(reader.batches[1]?.map(\.entries.count) == [0, 600, 1])
+    }
+
     @Test("the first batch after a pause of the process does not claim to be in sync")
     func pause() {
         let reader = JournalReader()

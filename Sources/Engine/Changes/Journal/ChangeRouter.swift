@@ -28,8 +28,10 @@ struct ChangeRouter {
     }
 
     private static let maxQueued = 4096
-    /// The number of entries that all readers together examine in one step.
+    /// The number of entries that all readers together examine in one step, and the number of
+    /// further entries that each one that is sent counts as.
     private static let readBudget = 8192
+    private static let sendCost = 3
     /// The number of entries, plus their offers to readers, at which routing yields to clients.
     private static let routeBudget = 65_536
 
@@ -106,7 +108,7 @@ struct ChangeRouter {
             var entries: [JournalBatchMessage.Entry] = []
             if reader.hasBacklog, subscription.canSend(context) {
                 entries = read(for: reader, source.entries, &budget, replica)
-                if budget == 0, nextTurn == nil { nextTurn = index + 1 }
+                if budget <= 0, nextTurn == nil { nextTurn = index + 1 }
             }
             if !entries.isEmpty
                 || subscription.needsProgress(isAtHead: isAtHead(reader), now: context.now.instant)
@@ -145,7 +147,7 @@ struct ChangeRouter {
             } else if journal.isCurrent(entry, stored: replica.store.find(entry.key, entry.hash)) {
                 entries.append(
                     .init(.change(Key(Array(entry.key)), ChangedState(entry)), of: entry))
-                bytes += entry.key.count
+                (bytes, budget) = (bytes + entry.key.count, budget - Self.sendCost)
             }
         }
         if reader.queue.isEmpty { reader.queue = [] }

@@ -18,6 +18,7 @@ struct JournalService {
     private var router = ChangeRouter()
     private var followers = FollowerScheduler()
     private var pacing = PassPacing()
+    private var pacer = BatchPacer()
 
     private var activeUntil = Instant.start
     private var nextAnnouncement = Instant.start
@@ -48,10 +49,26 @@ struct JournalService {
             passedHead = entries.head
             nextPass = now + (isUrgent ? PassPacing.minInterval : pacing.interval)
         }
-        let isReading = router.serve(journal, &context, replica)
-        followers.serve(journal, &context)
-        due = hasPendingPass(entries) ? nextPass : .distantFuture
-        if isReading { due = min(due, now + .milliseconds(1)) }
+        due = .distantFuture
+        serve(includingRouter: true, journal, &context, replica)
+    }
+
+    /// Sends the batches that are due, unless the pacer postpones them, and schedules further work.
+    private mutating func serve(
+        includingRouter: Bool, _ journal: ActiveJournal, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        let (now, sent) = (context.now.instant, context.metrics.journal.sentEntries)
+        if pacer.allowsBatches(at: now) {
+            if includingRouter, router.serve(journal, &context, replica) {
+                due = min(due, now + .milliseconds(1))
+            }
+            followers.serve(journal, &context)
+            pacer.record(entries: Int(context.metrics.journal.sentEntries - sent))
+        } else {
+            due = min(due, pacer.resumeAt)
+        }
+        if hasPendingPass(journal.entries) { due = min(due, nextPass) }
     }
 
     /// Whether another pass is needed even if no entry is appended.
@@ -199,8 +216,7 @@ extension JournalService {
                 cancel(failed.id, &context)
             }
         }
-        followers.serve(journal, &context)
-        if followers.hasWork(journal.entries) { due = min(due, nextPass) }
+        serve(includingRouter: false, journal, &context, replica)
     }
 
     mutating func cancel(_ id: JournalSubscription.ID, _ context: inout NodeContext) {
