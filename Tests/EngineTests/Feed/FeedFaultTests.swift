@@ -48,9 +48,11 @@ struct FeedFaultTests {
     func gapOnce() throws {
         let feed = FeedCluster(owners: [1])
         let base = try #require(feed.nodes[0].topology)
+        let row = (0..<Partition.count).map { UInt16(1 + $0 % 2) }
+        let owners = try #require(OwnerTable(uniform: row))
         let split = Topology(
             cluster: base.cluster, clusterID: base.clusterID, epoch: base.epoch, replicas: 1,
-            members: base.members, ownerTable: (0..<Partition.count).map { UInt16(1 + $0 % 2) })
+            members: base.members, owners: owners, rebalance: base.rebalance)
         for test in feed.nodes { test.node.context.topology = split }
         let cursor = feed.close(feed.open())
         feed.restart(1)
@@ -111,6 +113,8 @@ struct FeedFaultTests {
         feed.store("b", "1", older, on: [2])
         feed.store("a", "2", newer, on: [0, 1])
         feed.run(for: .milliseconds(700))
+        // The majority may have begun a new epoch, whose cursors the third node would refuse.
+        feed.nodes[2].node.context.topology = feed.nodes[0].topology
         let resumed = feed.open(.cursor(feed.close(first)), at: 2)
         feed.run(for: .seconds(3))
         #expect(first.lines == ["set a"] && resumed.lines.isEmpty)
