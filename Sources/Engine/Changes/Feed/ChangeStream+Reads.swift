@@ -2,7 +2,10 @@ import GrepvineDistCore
 
 /// The reads of values that a stream has in flight.
 struct FeedReads {
-    static let maxConcurrent = 16
+    /// The number of reads in flight, which bounds the changes per round trip to other owners.
+    static let maxConcurrent = 64
+    /// The number of reads that one step begins. Local reads block the node until they are done.
+    static let maxPerStep = 16
     /// The number of failures after which the read of a candidate is given up.
     static let maxAttempts = 3
     static let retryDelay = Duration.milliseconds(100)
@@ -23,7 +26,9 @@ extension ChangeStream {
     func requestReads(_ context: inout NodeContext) {
         guard query.grep == nil, !isOutputFull, reads.retryAt <= context.now.instant else { return }
         let bytes = query.maxBatchBytes - outputBytes - reads.heldBytes
-        let limit = min(bytes / reads.sizeEstimate, FeedReads.maxConcurrent)
+        let limit = min(
+            bytes / reads.sizeEstimate, FeedReads.maxConcurrent,
+            reads.pending.count + FeedReads.maxPerStep)
         var room = query.maxBatchEvents - output.count
         for candidate in window where candidate.stage != .dropped {
             // The first candidate is always read, because all others wait for it.
