@@ -261,7 +261,7 @@ bench-documents: release ## compare grep over small documents with ripgrep and C
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		.build/chdb-venv/bin/python bench/documents.py $(BENCH_FLAGS)
 
-bench-mcp: release ## compare a grep through MCP with SCAN and MGET from Valkey (1 min)
+bench-mcp: release ## compare a grep through MCP with SCAN and MGET from Valkey (2 min)
 	@Scripts/install-packages.sh python3-venv
 	python3 -m venv .build/mcp-bench-venv
 	.build/mcp-bench-venv/bin/pip install --quiet mcp==2.4.1 'redis[hiredis]==8.2.1'
