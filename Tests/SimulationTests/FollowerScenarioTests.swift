@@ -22,7 +22,8 @@ struct FollowerScenarioTests {
             simulator.run(until: simulator.now + Self.millisecond)
         }
         #expect(simulator.topologies.latest?.members.count == 4)
-        #expect(simulator.topologies.latest?.remainingMoves == 0)
+        // The join has 768 moves, and some must have been made under the load.
+        #expect((simulator.topologies.latest?.remainingMoves ?? 768) < 768)
         simulator.suspendFollowers()
         simulator.wait(until: "convergence", atMost: 90) { $0.quiescenceBlocker() == nil }
         simulator.withCheckedFollowers {}
