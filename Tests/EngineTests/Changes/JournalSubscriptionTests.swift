@@ -220,6 +220,23 @@ struct JournalSubscriptionTests {
         #expect(reader.batches[1]?.last?.status == .closed)
     }
 
+    @Test("an inspection of recent versions builds the index only for a reader that is far behind")
+    func inspectionWithoutIndex() throws {
+        let reader = JournalReader()
+        let start = try #require(reader.subscribe()).reached
+        reader.send(JournalCancelMessage())
+        reader.advance(.milliseconds(600))
+        reader.write("a")
+        reader.append(66_000)
+        reader.write("b")
+        let bytes = reader.owner.samples["journal_bytes"]
+        let recent = JournalPosition(journal: start.journal, offset: 66_000)
+        #expect(reader.inspect(["a", "b"], from: recent).map(\.isUnread) == [false, true])
+        #expect(reader.owner.samples["journal_bytes"] == bytes)
+        #expect(reader.inspect(["a", "b"], from: start).map(\.isUnread) == [true, true])
+        #expect(reader.owner.samples["journal_bytes"] != bytes)
+    }
+
     @Test("an inspection reports unread entries, and has a floor only for a known position")
     func inspection() throws {
         let reader = JournalReader()

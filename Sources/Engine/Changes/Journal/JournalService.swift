@@ -254,14 +254,22 @@ extension JournalService {
     ) -> JournalInspectReply {
         context.metrics.journal.inspectedKeys += UInt64(message.keys.count)
         let offset = message.position.flatMap { journal?.offset(of: $0) }
-        var items: [JournalInspectReply.Item] = []
+        var hashes: [KeyHash] = []
         for key in message.keys {
             let partition = Partition(of: key)
-            var item = key.bytes.withUnsafeBytes {
-                inspect($0, partition, from: offset ?? 0, replica)
-            }
-            if offset != nil {
-                item.floor = journal?.interval(of: partition, context, replica)?.floor
+            hashes.append(
+                key.bytes.withUnsafeBytes { replica.store.hash(of: $0, partition: partition) })
+        }
+        var unread: UnreadEntries?
+        if let offset, let entries = journal?.entries {
+            unread = UnreadEntries(of: hashes, from: offset, in: entries)
+        }
+        var items: [JournalInspectReply.Item] = []
+        for (key, hash) in zip(message.keys, hashes) {
+            let interval = journal?.interval(of: hash.partition, context, replica)
+            let (floor, kinds) = (offset == nil ? nil : interval?.floor, unread?[key])
+            let item = key.bytes.withUnsafeBytes {
+                inspect($0, hash, from: offset ?? 0, floor: floor, unread: kinds, replica)
             }
             items.append(item)
         }
@@ -269,14 +277,21 @@ extension JournalService {
     }
 
     private func inspect(
-        _ key: UnsafeRawBufferPointer, _ partition: Partition, from offset: UInt64,
-        _ replica: borrowing LocalReplica
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, from offset: UInt64, floor: WallTime?,
+        unread: UnreadEntries.Kinds?, _ replica: borrowing LocalReplica
     ) -> JournalInspectReply.Item {
-        let hash = replica.store.hash(of: key, partition: partition)
         var item = JournalInspectReply.Item(
             state: replica.store.find(key, hash).map(ChangedState.init(stored:)),
-            stablePoint: replica.horizons[partition].stable)
+            floor: floor, stablePoint: replica.horizons[hash.partition].stable)
         guard let entries = journal?.entries else { return item }
+        // A version that is too recent to have been copied in bulk or trimmed needs no lookup.
+        if let unread, let floor, let written = item.state?.version.clock.wall,
+            written > max(floor, entries.oldestTime + VersionClock.tolerance)
+        {
+            item.isInJournal = true
+            (item.isUnread, item.isExpiryUnread) = (unread.hasWrite, unread.hasExpiry)
+            return item
+        }
         let (write, expiry) = entries.latestEntries(of: key, hash)
         item.isUnread = write.map { $0.offset >= offset } ?? false
         item.isExpiryUnread = expiry.map { $0.offset >= offset } ?? false
