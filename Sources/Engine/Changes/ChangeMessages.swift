@@ -194,7 +194,7 @@ struct JournalInspectReply: Equatable {
         /// reader has any version.
         var floor: WallTime?
         /// The partition's stable point. A version up to it of which the owner has no record was
-        /// flushed, or deleted and purged (rule T4).
+        /// flushed, or deleted and purged (rule T4). It is 0 if the key may have been evicted.
         var stablePoint = HybridTimestamp(rawValue: 0)
     }
 

@@ -283,6 +283,9 @@ extension JournalService {
         var item = JournalInspectReply.Item(
             state: replica.store.find(key, hash).map(ChangedState.init(stored:)),
             floor: floor, stablePoint: replica.horizons[hash.partition].stable)
+        if item.state == nil, replica.store.evictionLimit(of: key, hash.partition) != nil {
+            item.stablePoint = HybridTimestamp(rawValue: 0)
+        }
         guard let entries = journal?.entries else { return item }
         // A version that is too recent to have been copied in bulk or trimmed needs no lookup.
         if let unread, let floor, let written = item.state?.version.clock.wall,
