@@ -215,6 +215,8 @@ changes-test: release ## check followers of changes under load, kills, a cut-off
 library-test: deps ## build and run a package that depends on a tagged clone of HEAD (7 min)
 	SWIFT="$(SWIFT)" Scripts/library-test.py
 
+# Fewer seeds than `make sim` runs, to keep CI short.
+check: SEEDS = 1..200
 check: lint test portable-test sim ## run the CI checks: lint, test, portable-test and sim
 
 # The demo uses the debug build, which compiles much faster and is shared with `make quick`, unless

@@ -252,7 +252,7 @@ struct FeedFaultTests {
         #expect(candidate.stage == .ready && candidate.state == state)
     }
 
-    @Test("existing keys without a quorum are a gap")
+    @Test("existing keys without a quorum are a gap (rule F5)")
     func unsearched() {
         let feed = FeedCluster { $0.timeouts.operation = .milliseconds(500) }
         feed.disconnect(1)
