@@ -40,14 +40,19 @@ struct MCPSessionTests {
     }
 
     @Test("a client may reuse the ID of a call as soon as it has the reply")
-    func reusedID() async {
+    func reusedID() async throws {
         let client = Client(ClientConfiguration(seeds: [Address(host: "127.0.0.1", port: 1)]))
         let session = MCPStdioSession(MCPServer(allowsWrites: false), client, output: output)
-        let deadline = ContinuousClock.now + .seconds(60)
         for _ in 0..<100 {
             let count = output.written.count
             session.receive(Self.call(1, "write"))
-            while output.written.count == count, .now < deadline { await Task.yield() }
+            // The wait is bounded by a count, because other tests can occupy the pool for minutes.
+            var yields = 0
+            while output.written.count == count, yields < 20_000_000 {
+                yields += 1
+                await Task.yield()
+            }
+            try #require(output.written.count > count)
         }
         #expect(replies.count { $0.contains("not-enabled") } == 100)
     }
