@@ -283,7 +283,7 @@ def measure_cost(options, stack, goals):
         cluster, setup, followers = start_nodes(stack, binary), SETUPS.get(name), None
         if setup:
             followers = Followers(stack, cluster, map(setup.pattern, range(FOLLOWERS)))
-        load(cluster, 16, JOURNAL_ENTRIES, options.size, followers)
+        load(cluster, 16, JOURNAL_ENTRIES if setup else 3 * KEYS, options.size, followers)
         clusters[name] = (cluster, followers, setup)
     for depth in REQUESTS:
         samples = comparison.alternate(options.rounds + 1, {
@@ -327,7 +327,7 @@ def measure(options, stack, goals):
 def main():
     parser = comparison.argument_parser(__doc__)
     parser.add_argument("--only", choices=["delay", "cost"])
-    parser.add_argument("--rounds", type=int, default=12, help="the rounds of each cluster")
+    parser.add_argument("--rounds", type=int, default=10, help="the rounds of each cluster")
     parser.add_argument("--delay-rounds", type=int, default=8, help="the seconds of each case")
     parser.add_argument("--size", type=int, default=100, help="the bytes of a value, for the cost")
     options = parser.parse_args()
