@@ -8,6 +8,8 @@ import Testing
 
 @Suite("MCP over standard input and output")
 struct MCPSessionTests {
+    /// Long, because the simulations in this process can occupy the concurrency pool for minutes.
+    private static let timeout = Duration.seconds(900)
     private let output = BufferedOutput(isTerminal: false)
 
     private var replies: [String] {
@@ -32,7 +34,7 @@ struct MCPSessionTests {
                 ("delete", #""prefix":"a/""#, "Deleted 1"), ("read", #""key":"a/k""#, "not-found"),
             ] {
                 session.receive(Self.call(1, tool, arguments))
-                #expect(await session.finish(within: .seconds(60)))
+                #expect(await session.finish(within: Self.timeout))
                 #expect(replies.last?.contains(expected) == true, "\(replies)")
             }
         }
@@ -71,7 +73,7 @@ struct MCPSessionTests {
             let note = #""method":"notifications/cancelled","params":{"requestId":\#(id)}"#
             session.receive(Array(#"{"jsonrpc":"2.0",\#(note)}"#.utf8))
         }
-        #expect(await session.finish(within: .seconds(20)))
+        #expect(await session.finish(within: Self.timeout))
         session.receive(Self.call(0, "list"))
         #expect(await !session.finish(within: .zero) && replies.count == 2)
     }

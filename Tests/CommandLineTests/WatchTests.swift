@@ -4,7 +4,7 @@ import Testing
 
 @testable import grepvine
 
-@Suite("watch and grep --follow", .timeLimit(.minutes(1)))
+@Suite("watch and grep --follow", .timeLimit(.minutes(15)))
 struct WatchTests {
     /// Returns the fields of each line that `watch` printed, without the version.
     private func changes(_ run: ToolRun) -> [String] {

@@ -20,7 +20,7 @@ extension ModelCluster {
         try await awaitSync()
         try await checkKeys()
         try await checkRedisKeys()
-        try checkStatistics()
+        try await checkStatistics()
         try await checkGrep()
     }
 

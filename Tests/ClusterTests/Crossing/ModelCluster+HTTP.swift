@@ -55,11 +55,19 @@ extension ModelCluster {
     }
 
     /// Checks the totals of each type in `/v1/stats`. The replicas must be in sync.
-    func checkStatistics() throws {
+    func checkStatistics() async throws {
+        // The chunks of a replaced collection count until the collector has deleted them.
+        if try await poll(until: { try wrongStatistics().isEmpty }) { return }
+        for difference in try wrongStatistics() { fail(nil, difference) }
+    }
+
+    /// Returns a description of each total in `/v1/stats` that differs from the model.
+    private func wrongStatistics() throws -> [String] {
+        var differences: [String] = []
         let body = try http("GET", "/v1/stats").body
         let types = try Self.decode(Statistics.self, body).types
         if types.values.reduce(0, { $0 + $1.keys }) != values.count(where: \.exists) {
-            fail(nil, "/v1/stats has a wrong number of keys: \(body)")
+            differences.append("/v1/stats has a wrong number of keys: \(body)")
         }
         for type in ValueKind.DataType.allCases {
             let expected = values.filter { $0.exists && $0.kind.type == type }
@@ -70,10 +78,12 @@ extension ModelCluster {
                 totals.reduce(0, { $0 + $1.expiringKeys }) == expected.count(where: \.hasExpiry),
                 (bytes...bytes + overhead).contains(totals.reduce(0) { $0 + $1.bytes })
             else {
-                fail(nil, "/v1/stats has \(totals) for \(expected.count) × \(type) of \(bytes) B")
+                differences.append(
+                    "/v1/stats has \(totals) for \(expected.count) × \(type) of \(bytes) B")
                 continue
             }
         }
+        return differences
     }
 
     /// Checks the requests with which the console shows a value: a range of a string's lines, or a
