@@ -158,7 +158,7 @@ struct IndexingTests {
     }
 
     @Test("segments that have just become half dead are not indexed")
-    func dying() throws {
+    func recentlyOverwritten() throws {
         let store = TestStore(segmentSize: 1 << 14)
         for number in 0..<60 { store.merge(Self.record(number)) }
         for number in 0..<25 { store.merge(Self.record(number, 2)) }

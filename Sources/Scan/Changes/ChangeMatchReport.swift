@@ -1,7 +1,7 @@
 package import GrepvineSearch
 
 /// Results of a `ChangeMatchTask`. The first report of a task covers all of its followers except
-/// those with slow searches, so that an expensive pattern delays no other.
+/// those with slow searches, so that the other followers do not wait for an expensive pattern.
 package struct ChangeMatchReport: Sendable {
     /// A replacement for the test that the node applies to values as they are written.
     package struct PrefilterUpdate: Sendable {

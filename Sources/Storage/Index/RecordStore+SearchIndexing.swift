@@ -28,7 +28,7 @@ package struct SegmentIndexingJob: Sendable {
 /// The policy for which segments get a search index, and when.
 ///
 /// Indexing adds no cost to writes, because unindexed data is scanned. A segment is indexed only
-/// after it has been idle for a while, and not while its records are dying: under heavy
+/// after it has been idle for a while, and not while its dead bytes are growing: under heavy
 /// overwriting, segments are freed before an index pays off. An index covers the records below the
 /// tail at build time, so the open segment can have one too, which is rebuilt as the segment grows.
 extension RecordStore {
@@ -114,9 +114,9 @@ extension RecordStore {
     private func gain(of state: SegmentState) -> Int {
         let gain = state.tail - (state.searchIndex?.covered ?? 0)
         let indexing = state.indexing
-        let isDying =
+        let isBeingOverwritten =
             state.deadBytes * 4 > state.tail && indexing.settledTicks < Self.minSettledTicks
-        guard state.holdsFullRecords, gain > 0, !isDying else { return 0 }
+        guard state.holdsFullRecords, gain > 0, !isBeingOverwritten else { return 0 }
         let isIdle = indexing.idleTicks >= Self.minIdleTicks
         let isDue =
             state.isOpen
