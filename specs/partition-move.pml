@@ -1,9 +1,13 @@
 /*
- * Model of one key in a partition that moves between nodes (design decision 0070).
+ * Model of one key in a partition whose owners change (design decisions 0070 and 0114).
  *
- * There are REPLICAS + 1 nodes. In an even epoch, all but one of them own the partition. In an odd
- * (joint) epoch, all do. A joint epoch ends with the removal of an old owner, or with an abort,
- * which removes the new owner. A second move therefore takes the partition back to a former owner.
+ * There are REPLICAS owners and one spare node. A move takes two epochs. The first is joint, and
+ * the second either finishes the move or aborts it. A move replaces an owner by the spare node, so
+ * that a second move takes the partition back to a former owner. After a removal, a move instead
+ * adds the spare node, or lets the remaining owners catch up with one another.
+ *
+ * A removal drops any number of owners in one epoch. They may still be running, and then serve
+ * requests until they learn of that epoch.
  *
  * Each step of a coordinator delivers one request to one replica. Steps interleave freely and none
  * has to happen, which covers delayed and lost messages, pauses, and restarts with an intact disk.
@@ -21,24 +25,37 @@
 #define CRASHES 0
 #endif
 
+#ifndef REMOVALS
+#define REMOVALS 0
+#endif
+
 #define NODES (REPLICAS + 1)
-#define LAST_EPOCH (2 * MOVES)
-#define MAJORITY (REPLICAS / 2 + 1)
+#define NONE NODES
+#define EPOCHS (2 * MOVES + REMOVALS + 1)
 
 /* Sets of nodes and of versions are bit masks. */
 #define BIT(i) (1 << (i))
 #define HAS(set, i) (((set) >> (i)) & 1)
-#define COUNT(set) (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) + HAS(set, 3) + HAS(set, 4))
+#define COUNT(set) \
+    (HAS(set, 0) + HAS(set, 1) + HAS(set, 2) + HAS(set, 3) + HAS(set, 4) + HAS(set, 5))
+#define MIN(a, b) ((a) < (b) -> (a) : (b))
+#define MAX(a, b) ((a) > (b) -> (a) : (b))
 
 /* The topology register, with its history. */
 byte epoch;
-/* The node that is not an owner in the even epoch 2 * i, and the new owner in the next epoch. */
-byte outsider[MOVES + 1];
+/* The established owners, and the destination of a move as a set of at most one node. */
+byte owners[EPOCHS];
+byte destination[EPOCHS];
+bool isJoint[EPOCHS];
+/* The most established owners that may lack an acknowledged write. */
+byte staleOwners[EPOCHS];
+byte spare = REPLICAS;
+byte moves, removals;
 
-#define IS_JOINT(e) ((e) % 2 == 1)
-#define IS_OLD_OWNER(n, e) ((n) != outsider[(e) / 2])
-#define IS_OWNER(n, e) (IS_JOINT(e) || IS_OLD_OWNER(n, e))
-#define NEW_OWNER outsider[epoch / 2]
+#define IS_JOINT(e) isJoint[e]
+#define IS_OLD_OWNER(n, e) HAS(owners[e], n)
+#define IS_OWNER(n, e) HAS(owners[e] | destination[e], n)
+#define MINORITY(set) ((COUNT(set) - 1) / 2)
 
 /* The replicas. Coordinator c writes version c, and version 0 is the initial record. */
 byte adopted[NODES];
@@ -47,11 +64,12 @@ byte promises[NODES];
 /* The promises that an old owner made before it adopted the joint epoch. */
 byte oldPromises[NODES];
 
-/* The old owners from which the new owner has caught up. */
+/* The node that is catching up (NONE if all have), and the old owners that it is done with. */
+byte receiver = NONE;
 byte catchUpSources;
 
-/* The node that has lost its state (NODES if none), and the owners that it has copied from. */
-byte recovering = NODES;
+/* The node that has lost its state (NONE if none has), and the owners that it has copied from. */
+byte recovering = NONE;
 byte recoverySources;
 byte crashes;
 
@@ -71,17 +89,37 @@ bool missedFirstWrite;
 #define ACCEPTS_EPOCH(n, e) (adopted[n] <= (e))
 #endif
 
-#ifdef PLAIN_MAJORITY
-#define QUORUM(e) (IS_JOINT(e) -> NODES / 2 + 1 : MAJORITY)
+#ifdef MAJORITY_AFTER_REMOVAL
+#define OLD_QUORUM(e) (COUNT(owners[e]) / 2 + 1)
 #else
-/* A joint quorum contains a majority of the old owners and a majority of the new ones. */
-#define QUORUM(e) (IS_JOINT(e) -> MAJORITY + 1 : MAJORITY)
+/* A quorum has more owners than may be stale. */
+#define OLD_QUORUM(e) (MAX(COUNT(owners[e]) / 2, staleOwners[e]) + 1)
+#endif
+
+#ifdef PLAIN_MAJORITY
+#define QUORUM(e) (COUNT(owners[e] | destination[e]) / 2 + 1)
+#else
+/* A joint quorum contains a quorum of the old owners and a quorum of the new ones. */
+#define QUORUM(e) (OLD_QUORUM(e) + COUNT(destination[e]))
 #endif
 
 #ifdef ONE_SOURCE
-#define IS_CAUGHT_UP (COUNT(catchUpSources) == 1)
+#define SOURCES_NEEDED 1
 #else
-#define IS_CAUGHT_UP (COUNT(catchUpSources) == MAJORITY)
+#define SOURCES_NEEDED MIN(OLD_QUORUM(epoch), COUNT(owners[epoch] & ~BIT(receiver)))
+#endif
+
+#ifdef FORGET_REMOVALS
+#define STALE_AFTER_REMOVAL(remaining) MINORITY(remaining)
+#else
+/* As many owners as before may be stale. */
+#define STALE_AFTER_REMOVAL(remaining) staleOwners[epoch]
+#endif
+
+#ifdef COUNT_RECOVERING_OWNERS
+#define INTACT(set) COUNT(set)
+#else
+#define INTACT(set) COUNT((set) & ~BIT(recovering))
 #endif
 
 #ifdef NO_DRAIN
@@ -109,7 +147,7 @@ bool missedFirstWrite;
 /* Expands to one option of a loop for each node. */
 #define OPTION(step, n) :: d_step { n < NODES && step(n) }
 #define FOR_ANY_NODE(step) \
-    OPTION(step, 0) OPTION(step, 1) OPTION(step, 2) OPTION(step, 3) OPTION(step, 4)
+    OPTION(step, 0) OPTION(step, 1) OPTION(step, 2) OPTION(step, 3) OPTION(step, 4) OPTION(step, 5)
 
 /* Stores a version if it is newer. A write ends the promises at or below its version. */
 inline merge(n, newVersion) {
@@ -214,46 +252,101 @@ proctype coordinator(byte version) {
     }
 }
 
-#define CATCH_UP(n) \
-    IS_JOINT(epoch) && !IS_CAUGHT_UP && NEW_OWNER != recovering && n != recovering && \
-    IS_OLD_OWNER(n, epoch) && IS_DRAINED(n) -> catchUp(n)
-inline catchUp(n) {
-    adopt(NEW_OWNER, epoch);
-    adopt(n, epoch);
-    merge(NEW_OWNER, stored[n]);
-    catchUpSources = catchUpSources | BIT(n)
-}
-
-inline endJointEpoch(removed) {
-    outsider[epoch / 2 + 1] = removed;
-    epoch++;
+/* Turns to the next established owner that has to catch up, if the move has no destination. */
+inline nextReceiver(first) {
+    receiver = (destination[epoch] == 0 -> first : NONE);
+    do
+    :: receiver < NONE && !IS_OLD_OWNER(receiver, epoch) -> receiver++
+    :: else -> break
+    od;
     catchUpSources = 0
 }
 
-/* Advances the register, and lets the new owner catch up. */
+#define CATCH_UP(n) \
+    receiver != NONE && receiver != recovering && n != recovering && n != receiver && \
+    IS_OLD_OWNER(n, epoch) && IS_DRAINED(n) -> catchUp(n)
+inline catchUp(n) {
+    adopt(receiver, epoch);
+    adopt(n, epoch);
+    merge(receiver, stored[n]);
+    catchUpSources = catchUpSources | BIT(n);
+    if
+    :: COUNT(catchUpSources) == SOURCES_NEEDED -> nextReceiver(receiver + 1)
+    :: else
+    fi
+}
+
+/* Starts an epoch that is not joint. */
+inline nextEpoch(nextOwners, nextStale) {
+    owners[epoch + 1] = nextOwners;
+    staleOwners[epoch + 1] = MAX(nextStale, MINORITY(owners[epoch + 1]));
+    epoch++;
+    receiver = NONE;
+    catchUpSources = 0
+}
+
+inline beginMove(newOwners) {
+    moves++;
+    nextEpoch(owners[epoch], staleOwners[epoch]);
+    isJoint[epoch] = true;
+    destination[epoch] = newOwners
+}
+
+inline finishMove() {
+    if
+    :: destination[epoch] == 0 -> nextEpoch(owners[epoch], 0)
+    :: destination[epoch] != 0 && COUNT(owners[epoch]) < REPLICAS ->
+        spare = NONE;
+        nextEpoch(owners[epoch] | destination[epoch], staleOwners[epoch])
+    :: else ->
+        spare = (spare + 1) % NODES;
+        nextEpoch((owners[epoch] | destination[epoch]) & ~BIT(spare), staleOwners[epoch])
+    fi
+}
+
+/* The owners are interchangeable, so it is enough to remove all of them up to some number. */
+#define ABOVE(n) (owners[epoch] & ~(BIT(n + 1) - 1))
+#define REMOVE(n) \
+    removals < REMOVALS && IS_OLD_OWNER(n, epoch) && INTACT(ABOVE(n)) > staleOwners[epoch] -> \
+    remove(n)
+inline remove(n) {
+    removals++;
+    nextEpoch(ABOVE(n), STALE_AFTER_REMOVAL(ABOVE(n)))
+}
+
+#define MAY_MOVE (!IS_JOINT(epoch) && moves < MOVES)
+
+/* Advances the register, and lets the receivers catch up. */
 proctype mover() {
     do
-    :: d_step { !IS_JOINT(epoch) && epoch < LAST_EPOCH -> epoch++ }
+    :: d_step { MAY_MOVE && spare != NONE -> beginMove(BIT(spare)); receiver = spare }
+    :: d_step {
+        MAY_MOVE && staleOwners[epoch] > MINORITY(owners[epoch]) -> beginMove(0); nextReceiver(0)
+    }
     FOR_ANY_NODE(CATCH_UP)
-    :: d_step { IS_CAUGHT_UP -> endJointEpoch((NEW_OWNER + 1) % NODES) }
+    :: d_step { IS_JOINT(epoch) && receiver == NONE -> finishMove() }
     /* An abort. */
-    :: d_step { IS_JOINT(epoch) -> endJointEpoch(NEW_OWNER) }
+    :: d_step { IS_JOINT(epoch) -> nextEpoch(owners[epoch], staleOwners[epoch]) }
+    FOR_ANY_NODE(REMOVE)
     od
 }
 
-#define CRASH(n) recovering == NODES && crashes < CRASHES -> crash(n)
+/* A node loses its state only while every acknowledged write has a second copy. */
+#define CRASH(n) \
+    recovering == NONE && crashes < CRASHES && COUNT(owners[epoch]) > staleOwners[epoch] + 1 -> \
+    crash(n)
 inline crash(n) {
     crashes++;
     recovering = n;
     erase(n);
     adopted[n] = EPOCH_AFTER_CRASH;
     inFlightSinceCrash = inFlight;
-    /* A report that the new owner has already sent can still end the joint epoch. */
-    catchUpSources = (IS_JOINT(epoch) && n == NEW_OWNER && !IS_CAUGHT_UP -> 0 : catchUpSources)
+    /* A report that a receiver has already sent can still end the joint epoch. */
+    catchUpSources = (n == receiver -> 0 : catchUpSources)
 }
 
 /* Recovery starts when the operations that may have counted on the node have ended. */
-#define MAY_RECOVER (recovering < NODES && inFlightSinceCrash == 0)
+#define MAY_RECOVER (recovering != NONE && inFlightSinceCrash == 0)
 #define RECOVER(n) \
     MAY_RECOVER && n != recovering && IS_OWNER(recovering, adopted[recovering]) && \
     IS_RECOVERY_SOURCE(n, adopted[recovering]) && ACCEPTS_EPOCH(n, adopted[recovering]) -> \
@@ -263,7 +356,10 @@ inline recover(n) {
     merge(recovering, stored[n]);
     recoverySources = recoverySources | BIT(n);
     if
-    :: COUNT(recoverySources) == REPLICAS - MAJORITY + 1 -> recovering = NODES; recoverySources = 0
+    :: COUNT(recoverySources) > staleOwners[adopted[recovering]] ||
+        recoverySources == (owners[adopted[recovering]] & ~BIT(recovering)) ->
+        recovering = NONE;
+        recoverySources = 0
     :: else
     fi
 }
@@ -287,7 +383,8 @@ proctype crasher() {
 
 init {
     atomic {
-        outsider[0] = REPLICAS;
+        owners[0] = BIT(REPLICAS) - 1;
+        staleOwners[0] = MINORITY(owners[0]);
         run coordinator(1);
         run coordinator(2);
         run mover();
