@@ -178,6 +178,10 @@ public struct NodeConfiguration: Sendable {
         case nodeWideHistory
         /// An old owner keeps the records of a partition that has moved away.
         case keptPartitions
+        /// The owners that remain after a removal count as having caught up (violates M5).
+        case forgottenRemovals
+        /// Automatic removal counts the time in which the judging node was cut off.
+        case countedIsolation
         /// Invalidations are lost without a gap in the sequence numbers (violates N1).
         case lostInvalidations
         /// A near cache takes its keys as current when a batch arrives (violates N1).

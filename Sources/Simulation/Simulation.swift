@@ -117,6 +117,7 @@ extension Simulator {
     private func countKindOfRun() {
         if plan.machineCount == 1 { count("run on one node") }
         if plan.topologyScript != nil { count("run with topology changes") }
+        if plan.replicas == 5 { count("run with five replicas") }
         if plan.hasRedisClients { count("run with Redis clients") }
         if plan.hasDirectClients { count("run with direct clients") }
         if plan.hasNearCaches { count("run with near caches") }

@@ -135,7 +135,7 @@ struct TopologyTests {
         var draft = TopologyDraft(Self.three)
         for member in Self.three.members.prefix(removed) { draft.remove(member.id) }
         draft.replan()
-        let warnings = draft.build().removalWarnings(since: Self.three)
+        let warnings = draft.build().removalWarnings(since: Self.report(Self.three), isForced: true)
         #expect(warnings.count == expected.count)
         for (warning, part) in zip(warnings, expected) { #expect(warning.contains(part)) }
     }

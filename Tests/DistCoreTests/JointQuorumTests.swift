@@ -26,7 +26,7 @@ struct JointQuorumTests {
         _ level: Consistency = .quorum, _ source: WriteCoordinator.VersionSource = .localClock
     ) -> WriteCoordinator {
         WriteCoordinator(
-            owners: nodes(4), isJoint: true, level: level, version: version(5),
+            owners: nodes(4), rule: .joint, level: level, version: version(5),
             versionSource: source)
     }
 
@@ -39,7 +39,7 @@ struct JointQuorumTests {
         let old = move == "drop" ? all : all >> 1
         let new = move == "replace" ? all - 1 : move == "add" ? all : all >> 1
         let joint = Self.quorums(
-            of: all, size: Consistency.quorum.required(of: replicas + 1, isJoint: true))
+            of: all, size: Consistency.quorum.required(of: replicas + 1, under: .joint))
         #expect(!joint.isEmpty)
         for owners in [old, new] {
             let size = Consistency.quorum.required(of: owners.nonzeroBitCount)
@@ -61,7 +61,7 @@ struct JointQuorumTests {
     func availability() {
         func failure(live: Int) -> QuorumFailure? {
             QuorumFailure.ifUnavailable(
-                owners: nodes(2), isJoint: true, level: .one, isLive: nodes(live).contains)
+                owners: nodes(2), rule: .joint, level: .one, isLive: nodes(live).contains)
         }
         #expect(failure(live: 1)?.needed == 2)
         #expect(failure(live: 2) == nil)
@@ -112,8 +112,8 @@ struct JointQuorumTests {
     func reroute() {
         var write = WriteCoordinator(owners: nodes(3), level: .quorum, version: version(5))
         _ = Self.receive([.accepted], from: nodes(1), &write)
-        write.reroute(to: nodes(4), isJoint: true)
-        #expect(write.missing == nodes(4) && write.isJoint)
+        write.reroute(to: nodes(4), rule: .joint)
+        #expect(write.missing == nodes(4) && write.rule == .joint)
         let step = Self.receive(
             [.accepted, .accepted, .accepted], from: [1, 2, 3].map(node), &write)
         #expect(step == .finish(.written(version(5), acks: 3)))
@@ -122,7 +122,7 @@ struct JointQuorumTests {
     @Test("the failure of a rerouted write is indefinite (W4)", arguments: [false, true])
     func failure(isRerouted: Bool) {
         var write = WriteCoordinator(owners: nodes(1), level: .quorum, version: version(5))
-        if isRerouted { write.reroute(to: [node(1)], isJoint: false) }
+        if isRerouted { write.reroute(to: [node(1)], rule: .majority) }
         let step = Self.receive([.unreachable], from: write.owners, &write)
         guard case .finish(.failed(let failure)) = step else {
             Issue.record("the write did not fail: \(step)")
@@ -137,7 +137,7 @@ struct JointQuorumTests {
     func departedOwner(first: Int, isRetried: Bool) {
         var write = WriteCoordinator(owners: nodes(3), level: .quorum, version: version(5))
         let owners = (first..<first + 3).map(node)
-        write.reroute(to: owners, isJoint: false)
+        write.reroute(to: owners, rule: .majority)
         let step = Self.receive([.accepted, Self.newer, Self.newer], from: owners, &write)
         #expect(step != .wait && (step == .retry(above: version(9))) == isRetried)
     }
@@ -148,7 +148,7 @@ struct JointQuorumTests {
     func deferredWrite(owners: [Int], isDeferred: Bool) {
         var write = WriteCoordinator(
             owners: nodes(3), level: .quorum, version: version(5), deferredLocal: node(0))
-        write.reroute(to: owners.map(node), isJoint: false)
+        write.reroute(to: owners.map(node), rule: .majority)
         #expect(write.isLocalWriteDeferred == isDeferred)
         #expect(write.missing == owners.filter { $0 != 0 || !isDeferred }.map(node))
     }

@@ -99,7 +99,7 @@ struct LocalQuorumTests {
     @Test("a rerouted write counts the local owners of the new epoch (M1)")
     func rerouted() {
         var write = Self.write()
-        write.reroute(to: nodes(3), isJoint: false, local: LocalQuorum(owners: [node(0)]))
+        write.reroute(to: nodes(3), rule: .majority, local: LocalQuorum(owners: [node(0)]))
         #expect(Self.steps(write, [(0, .accepted)]) == [.finish(.written(version(10), acks: 1))])
     }
 

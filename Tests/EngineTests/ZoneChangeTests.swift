@@ -115,7 +115,8 @@ struct ZoneChangeTests {
         var state = RebalanceState()
         state.plan = RebalancePlan(
             target: try table(target), origin: try table(current), originReplicas: current.count,
-            originWeights: members.map(\.weight), moveCount: 2 * Partition.count, epoch: 2,
+            originWeights: members.map(\.weight), originCopies: current.count,
+            moveCount: 2 * Partition.count, epoch: 2,
             isRollback: false)
         let owners = try table(current)
         let topology = try #require(

@@ -49,6 +49,25 @@ struct TopologySeedTests {
         #expect(seeds.contains { Self.coverage(of: $0)[name] != nil })
     }
 
+    @Test(
+        "the simulator detects each planted bug in removals",
+        arguments: [
+            (.forgottenRemovals, .removeTwo(inTurn: false)),
+            (.forgottenRemovals, .removeTwo(inTurn: true)),
+            (.forgottenRemovals, .removeBesideAbsentMember), (.countedIsolation, .outage),
+        ] as [(NodeConfiguration.PlantedBug, TopologyScript.Step)])
+    func findsPlantedBug(_ bug: NodeConfiguration.PlantedBug, in step: TopologyScript.Step) {
+        var options = SimulationOptions()
+        options.plantedBug = bug
+        let seeds = Self.seeds(12) { $1.steps.contains(step) }
+        #expect(
+            seeds.contains { seed in
+                Simulation.run(seed: seed, options: options).violations.contains {
+                    $0.hasSuffix("(M5)")
+                }
+            })
+    }
+
     @Test("plans of earlier revisions keep their topology", arguments: 1...3)
     func earlierRevisions(_ revision: Int) {
         for seed in 1...200 as ClosedRange<UInt64> {

@@ -1,9 +1,12 @@
 /// One step in changing a partition's owners (design decision 0070). It replaces, adds or removes
-/// one owner.
+/// one owner, or only lets the owners catch up with one another.
 package struct PartitionMove: Hashable, Sendable {
-    /// The owner that gives up its replica; nil if the partition gains an owner.
+    /// The move that follows a removal if the partition does not get all of its replicas back.
+    package static let catchUp = PartitionMove(source: nil, destination: nil)
+
+    /// The owner that gives up its replica; nil if all owners stay.
     package var source: NodeID?
-    /// The member that receives a replica; nil if the partition loses an owner.
+    /// The member that receives a replica; nil if the partition gains no owner.
     package var destination: NodeID?
 
     package init(source: NodeID?, destination: NodeID?) {
@@ -17,9 +20,12 @@ package struct RebalancePlan: Hashable, Sendable {
     package var target: OwnerTable
     /// The owners before the plan began, without the members that were removed since.
     package var origin: OwnerTable
-    /// The replication factor, and the weight of each member, before the plan began.
+    /// The replication factor, and the weight of each member, before the plan began. The weight is
+    /// 0 for a member that has joined since.
     package var originReplicas: Int
     package var originWeights: [UInt16]
+    /// The number of owners that each partition had before the plan began.
+    package var originCopies: Int
     /// The number of moves that the plan had when it was made.
     package var moveCount: Int
     /// The epoch that introduced the plan, which identifies it.
@@ -29,10 +35,11 @@ package struct RebalancePlan: Hashable, Sendable {
 
     package init(
         target: OwnerTable, origin: OwnerTable, originReplicas: Int, originWeights: [UInt16],
-        moveCount: Int, epoch: UInt64, isRollback: Bool
+        originCopies: Int, moveCount: Int, epoch: UInt64, isRollback: Bool
     ) {
         (self.target, self.origin) = (target, origin)
         (self.originReplicas, self.originWeights) = (originReplicas, originWeights)
+        self.originCopies = originCopies
         (self.moveCount, self.epoch, self.isRollback) = (moveCount, epoch, isRollback)
     }
 }
@@ -44,6 +51,9 @@ package struct RebalanceState: Hashable, Sendable {
     /// For each partition, the epoch in which its set of owners or its move last changed
     /// (rule M1). Empty if none ever has.
     package var changedAt: [UInt64] = []
+    /// The partitions in which, after a removal, half or more of the established owners may lack a
+    /// write acknowledged at QUORUM, and how many owners that may be (rule M5).
+    package var staleOwners: [Partition: Int] = [:]
     package var plan: RebalancePlan?
 
     package init() {}

@@ -50,6 +50,12 @@ extension ByteWriter {
         write(UInt64(state.changedAt.count))
         for epoch in state.changedAt { write(epoch) }
         guard let plan = state.plan else { return }
+        write(UInt64(state.staleOwners.count))
+        for (partition, count) in state.staleOwners.sorted(by: { $0.key < $1.key }) {
+            write(partition.number)
+            write(UInt64(count))
+        }
+        write(UInt64(plan.originCopies))
         for table in [plan.target, plan.origin] {
             for number in table.lengths + table.indexes { write(number) }
         }

@@ -16,17 +16,6 @@ extension Topology {
         rebalance.changedAt.isEmpty ? 0 : rebalance.changedAt[Int(partition.number)]
     }
 
-    /// Whether the partition has `ownersPerPartition` owners and is not in a joint phase. Clients
-    /// may coordinate requests for such partitions only.
-    package func isUniform(_ partition: Partition) -> Bool {
-        owners.range(of: partition).count == ownersPerPartition && !isJoint(partition)
-    }
-
-    /// The number of owners whose replies a request for the partition needs at this level.
-    package func repliesNeeded(at level: Consistency, for partition: Partition) -> Int {
-        level.required(of: owners.range(of: partition).count, isJoint: isJoint(partition))
-    }
-
     /// The owners without the destination of a move, which may still lack writes. Only these
     /// owners may answer alone, as for a grep, or be the source of a copy.
     package func establishedOwners(of partition: Partition) -> [NodeID] {
@@ -40,13 +29,15 @@ extension Topology {
         (plan?.target ?? owners)[partition].map { members[Int($0)].id }
     }
 
-    /// The next move that brings the partition closer to its target. Nil if it is there, or if a
-    /// move is in its joint phase.
+    /// The next move that brings the partition closer to its target. Nil if it is there and its
+    /// owners have caught up after a removal, or if a move is in its joint phase.
     package func nextMove(of partition: Partition) -> PartitionMove? {
         guard let target = plan?.target, !isJoint(partition) else { return nil }
         let (current, wanted) = (owners[partition], target[partition])
         let lacking = wanted.filter { !current.contains($0) }
-        guard !lacking.isEmpty || current.count != wanted.count else { return nil }
+        guard !lacking.isEmpty || current.count != wanted.count else {
+            return rebalance.staleOwners[partition] == nil ? nil : .catchUp
+        }
         // Fill the emptiest zone first. Take the replica from the owner closest to the destination,
         // or else from the zone with the largest surplus, so that the replicas stay spread.
         func neighbours(of member: UInt16, among owners: ArraySlice<UInt16>) -> Int {
@@ -71,7 +62,7 @@ extension Topology {
     }
 
     /// The members that must catch up before the partition's move can finish (rule M3): the
-    /// destination or, if the partition only loses an owner, all that remain.
+    /// destination or, if there is none, all owners that remain.
     package func receivers(of partition: Partition) -> [NodeID] {
         guard let move = move(of: partition) else { return [] }
         return move.destination.map { [$0] } ?? owners(of: partition).filter { $0 != move.source }
@@ -80,11 +71,22 @@ extension Topology {
     func countRemainingMoves() -> Int {
         guard let target = plan?.target else { return 0 }
         return Partition.all.reduce(0) { sum, partition in
-            let current = owners[partition].dropLast(
-                move(of: partition)?.destination == nil ? 0 : 1)
-            let kept = target[partition].count(where: current.contains)
-            return sum + max(current.count, target[partition].count) - kept
+            let current = owners[partition].prefix(establishedCount(of: partition))
+            return sum
+                + Self.moveCount(
+                    from: current, to: target[partition],
+                    staleOwners: rebalance.staleOwners[partition])
         }
+    }
+
+    /// The number of moves that take one partition from its established owners to its target.
+    static func moveCount<Owner: Equatable>(
+        from current: some Collection<Owner>, to target: some Collection<Owner>, staleOwners: Int?
+    ) -> Int {
+        let needsCatchUp =
+            current.count <= target.count && staleOwners ?? 0 > minority(of: target.count)
+        return max(current.count, target.count) - target.count(where: current.contains)
+            + (needsCatchUp ? 1 : 0)
     }
 
     /// The maximum number of members in the council.
@@ -153,14 +155,6 @@ extension Topology {
             preconditionFailure("addresses made epoch \(epoch) inconsistent")
         }
         return topology
-    }
-}
-
-extension Consistency {
-    /// The number of replies that this level requires. A joint quorum is one more than the level
-    /// requires of all owners but one, so it satisfies the level before and after a move (rule M2).
-    package func required(of owners: Int, isJoint: Bool) -> Int {
-        isJoint ? required(of: owners - 1) + 1 : required(of: owners)
     }
 }
 

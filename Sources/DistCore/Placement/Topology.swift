@@ -79,16 +79,21 @@ package struct Topology: Hashable, Sendable {
             rebalance.changedAt.allSatisfy({ $0 <= epoch })
         else { return false }
         guard let plan else {
-            return rebalance.moves.isEmpty && maxOwnersPerPartition <= max(1, replicas)
+            return rebalance.moves.isEmpty && rebalance.staleOwners.isEmpty
+                && maxOwnersPerPartition <= max(1, replicas)
         }
         return plan.target.isValid(memberCount: members.count) && !plan.target.lengths.contains(0)
             && plan.origin.isValid(memberCount: members.count) && replicas > 0
             && plan.originWeights.count == members.count && plan.originReplicas > 0
             && rebalance.moves.allSatisfy { partition, move in
                 let owners = owners(of: partition)
-                return owners.count > 1 && move.source != move.destination
+                return owners.count > 1 && (move.source != move.destination || move == .catchUp)
                     && move.source.map(owners.contains) ?? true
                     && (move.destination == nil || move.destination == owners.last)
+            }
+            && rebalance.staleOwners.allSatisfy { partition, stale in
+                let count = establishedCount(of: partition)
+                return stale > Self.minority(of: count) && stale < count
             }
     }
 

@@ -9,6 +9,8 @@ package struct TopologyDraft {
     /// The owners of each partition, without the destination of a move in its joint phase.
     package private(set) var owners: [[NodeID]]
     package private(set) var moves: [Partition: PartitionMove]
+    /// For each partition, the most owners that may lack a write acknowledged at QUORUM.
+    private var staleOwners: [Int]
     private var goal: Goal
 
     private enum Goal {
@@ -21,6 +23,7 @@ package struct TopologyDraft {
         (replicas, settings, members) = (base.replicas, base.settings, base.members)
         owners = Partition.all.map(base.establishedOwners)
         moves = base.rebalance.moves
+        staleOwners = Partition.all.map(base.maxStaleOwners)
         goal = .unchanged
     }
 
@@ -38,6 +41,8 @@ package struct TopologyDraft {
         let next =
             owners[Int(partition.number)].filter { $0 != move.source }
             + [move.destination].compactMap(\.self)
+        // A destination has every write, so it adds no stale owner. Without one, all have caught up.
+        if move.destination == nil { staleOwners[Int(partition.number)] = 0 }
         let target = base.targetOwners(of: partition)
         owners[Int(partition.number)] =
             target.filter(next.contains) + next.filter { !target.contains($0) }
@@ -51,8 +56,9 @@ package struct TopologyDraft {
         goal = .complete
     }
 
-    /// Deletes a member whose replicas are lost. A majority of the remaining owners intersects
-    /// every earlier majority, so this needs no joint phase (rule M5). Call `replan` afterwards.
+    /// Deletes a member whose replicas are lost, without a joint phase. As many owners as before may
+    /// lack a write, and quorums stay larger than that number until the remaining owners have caught
+    /// up (rule M5). Call `replan` afterwards.
     package mutating func remove(_ member: NodeID) {
         members.removeAll { $0.id == member }
         for index in owners.indices { owners[index].removeAll { $0 == member } }
@@ -69,9 +75,9 @@ package struct TopologyDraft {
         guard let plan = base.plan else { return }
         replicas = plan.originReplicas
         for index in members.indices {
-            members[index].state = members[index].state == .joining ? .leaving : .active
-            guard let position = base.position(of: members[index].id) else { continue }
-            members[index].weight = plan.originWeights[position]
+            let weight = base.position(of: members[index].id).map { plan.originWeights[$0] } ?? 0
+            members[index].state = weight == 0 ? .leaving : .active
+            if weight > 0 { members[index].weight = weight }
         }
         moves = [:]
         goal = .replanned(isRollback: true)
@@ -85,7 +91,8 @@ package struct TopologyDraft {
         let members = members.sorted { $0.id < $1.id }
         var (owners, state) = (owners, RebalanceState())
         state.moves = moves
-        state.plan = plan(members, owners: &owners, epoch: epoch)
+        state.staleOwners = excessStaleOwners
+        state.plan = plan(members, owners: &owners, stale: state.staleOwners, epoch: epoch)
         state.changedAt = Partition.all.map { partition in
             let (old, new) = (base.establishedOwners(of: partition), owners[Int(partition.number)])
             let isSame =
@@ -109,9 +116,21 @@ package struct TopologyDraft {
         return topology
     }
 
-    private func plan(_ members: [Member], owners: inout [[NodeID]], epoch: UInt64)
-        -> RebalancePlan?
-    {
+    /// The entries of `staleOwners` that exceed a minority. If all owners may lack a write, that
+    /// write has been given up, and a quorum of all owners finds those that are left.
+    private var excessStaleOwners: [Partition: Int] {
+        var excess: [Partition: Int] = [:]
+        for partition in Partition.all {
+            let count = owners[Int(partition.number)].count
+            let stale = min(staleOwners[Int(partition.number)], count - 1)
+            if stale > Topology.minority(of: count) { excess[partition] = stale }
+        }
+        return excess
+    }
+
+    private func plan(
+        _ members: [Member], owners: inout [[NodeID]], stale: [Partition: Int], epoch: UInt64
+    ) -> RebalancePlan? {
         guard case .replanned(let isRollback) = goal else {
             if case .unchanged = goal { return base.plan }
             return nil
@@ -128,19 +147,23 @@ package struct TopologyDraft {
         var moveCount = 0
         for number in owners.indices {
             if owners[number].isEmpty { owners[number] = target[number] }
-            let kept = target[number].count(where: owners[number].contains)
-            moveCount += max(width, owners[number].count) - kept
+            moveCount += Topology.moveCount(
+                from: owners[number], to: target[number],
+                staleOwners: stale[Partition(number: UInt16(number))])
         }
         let originWeights = members.map { member in
             base.position(of: member.id).map {
                 base.plan?.originWeights[$0] ?? base.members[$0].weight
-            } ?? member.weight
+            } ?? 0
         }
+        // A rollback continues after a removal. Any other change replaces it, and can be aborted.
+        let continuesRollback = base.plan?.isRollback == true && members.count < base.members.count
         return RebalancePlan(
             target: Self.table(target, members), origin: Self.table(origin ?? owners, members),
             originReplicas: base.plan?.originReplicas ?? base.replicas,
-            originWeights: originWeights, moveCount: moveCount, epoch: epoch,
-            isRollback: isRollback || base.plan?.isRollback == true)
+            originWeights: originWeights,
+            originCopies: base.plan?.originCopies ?? base.targetCopies,
+            moveCount: moveCount, epoch: epoch, isRollback: isRollback || continuesRollback)
     }
 
     /// Converts lists of IDs to a table of indexes. IDs that are not members are left out.

@@ -40,12 +40,13 @@ package struct QuorumFailure: Hashable, Sendable {
     /// Returns a failure if too few replicas are live for `level`, otherwise nil. The coordinator
     /// then fails the request without sending anything (rule W5).
     package static func ifUnavailable(
-        owners: [NodeID], isJoint: Bool = false, level: Consistency, local: LocalQuorum? = nil,
+        owners: [NodeID], rule: QuorumRule = .majority, level: Consistency,
+        local: LocalQuorum? = nil,
         isLive: (NodeID) -> Bool
     ) -> QuorumFailure? {
         let owners = local?.owners ?? owners
         let missing = owners.filter { !isLive($0) }
-        let needed = local?.size ?? level.required(of: owners.count, isJoint: isJoint)
+        let needed = local?.size ?? level.required(of: owners.count, under: rule)
         let live = owners.count - missing.count
         guard live < needed else { return nil }
         return QuorumFailure(

@@ -56,8 +56,7 @@ package struct ReadCoordinator: Sendable {
 
     /// The key's preference list: its owners, most preferred first.
     package let owners: [NodeID]
-    /// Whether the partition is moving, so that the read needs a joint quorum (rule M2).
-    package let isJoint: Bool
+    package let rule: QuorumRule
     package let level: Consistency
     /// The number of replies that the level requires.
     let needed: Int
@@ -100,7 +99,8 @@ package struct ReadCoordinator: Sendable {
     }
 
     package init(
-        owners: [NodeID], isJoint: Bool = false, level: Consistency, local: LocalQuorum? = nil,
+        owners: [NodeID], rule: QuorumRule = .majority, level: Consistency,
+        local: LocalQuorum? = nil,
         atLeast: Version = .zero
     ) {
         if let voters = local?.owners {
@@ -109,8 +109,8 @@ package struct ReadCoordinator: Sendable {
             self.owners = owners
         }
         voterCount = local?.owners.count ?? owners.count
-        needed = local?.size ?? level.required(of: owners.count, isJoint: isJoint)
-        self.isJoint = isJoint
+        needed = local?.size ?? level.required(of: owners.count, under: rule)
+        self.rule = rule
         self.level = level
         self.atLeast = atLeast
         replicas = Array(repeating: ReplicaState(), count: owners.count)

@@ -39,11 +39,12 @@ package struct WriteCoordinator: Sendable {
     /// Starts a write that is sent to all owners at once, except `deferredLocal`, which is written
     /// only at the `storeLocally` step.
     package init(
-        owners: [NodeID], isJoint: Bool = false, level: Consistency, local: LocalQuorum? = nil,
+        owners: [NodeID], rule: QuorumRule = .majority, level: Consistency,
+        local: LocalQuorum? = nil,
         version: Version, versionSource: VersionSource = .localClock, deferredLocal: NodeID? = nil
     ) {
         self.owners = owners
-        quorum = WriteQuorum(ownerCount: owners.count, isJoint: isJoint)
+        quorum = WriteQuorum(ownerCount: owners.count, rule: rule)
         (self.level, self.local) = (level, local)
         self.version = version
         self.versionSource = versionSource
@@ -84,11 +85,11 @@ package struct WriteCoordinator: Sendable {
 
     /// Restarts an unfinished attempt with the owners of a new epoch (rule M1). The caller sends
     /// the write to all of them. Earlier replies no longer count, but may have stored the version.
-    package mutating func reroute(to next: [NodeID], isJoint: Bool, local: LocalQuorum? = nil) {
+    package mutating func reroute(to next: [NodeID], rule: QuorumRule, local: LocalQuorum? = nil) {
         let deferred =
             next.count > 1 && local?.size != 1 ? deferredLocalIndex.map { owners[$0] } : nil
         let departed = owners.count { !next.contains($0) }
-        quorum = quorum.rerouted(ownerCount: next.count, isJoint: isJoint, departed: departed)
+        quorum = quorum.rerouted(ownerCount: next.count, rule: rule, departed: departed)
         (owners, replies, self.local) = (next, Array(repeating: nil, count: next.count), local)
         deferredLocalIndex = deferred.flatMap(next.firstIndex)
         (mayHaveBeenApplied, wasRetransmitted, supersedingVersion) = (true, true, nil)
@@ -100,7 +101,7 @@ package struct WriteCoordinator: Sendable {
     /// Whether a quorum read of the key must decide the write's outcome; pass its result to
     /// `receiveQuorumRead`. True if a replica rejected the version as too old, and too few in-sync
     /// replicas hold it or could still receive it for a quorum. A new version needs the read only
-    /// in a joint phase, where those replicas could form a quorum after the move.
+    /// while owners change, when those replicas could form a quorum afterwards.
     package var needsQuorumRead: Bool {
         guard phase == .open, owners.count > 1, hasBlockingVersion else { return false }
         guard versionSource == .existing else {
@@ -158,8 +159,7 @@ package struct WriteCoordinator: Sendable {
         phase == .finished ? .wait : finish(.failed(quorumFailure(reason)))
     }
 
-    /// Whether the partition is moving, so that the write needs a joint quorum (rule M2).
-    package var isJoint: Bool { quorum.isJoint }
+    package var rule: QuorumRule { quorum.rule }
 
     /// Whether the write to the local replica is still deferred.
     package var isLocalWriteDeferred: Bool { deferredLocalIndex != nil }
@@ -188,7 +188,7 @@ package struct WriteCoordinator: Sendable {
         version = next
         versionSource = .aboveQuorum
         attempts += 1
-        quorum = WriteQuorum(ownerCount: owners.count, isJoint: quorum.isJoint)
+        quorum = WriteQuorum(ownerCount: owners.count, rule: rule)
         wasRetransmitted = false
         supersedingVersion = nil
         deferredLocalIndex = nil
@@ -252,7 +252,7 @@ extension WriteCoordinator {
         owners.firstIndex(of: owner).map { replies[$0] != nil } ?? false
     }
 
-    private var needed: Int { local?.size ?? level.required(of: owners.count, isJoint: isJoint) }
+    private var needed: Int { local?.size ?? level.required(of: owners.count, under: rule) }
     private var majority: Int { quorum.size }
     private var isNeverRead: Bool { quorum.isNeverRead(rejections: definiteRejections) }
 

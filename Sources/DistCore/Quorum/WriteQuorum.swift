@@ -1,24 +1,26 @@
 /// The numbers of replicas that decide the outcome of a write. All of them are a majority of the
-/// owners, unless the partition is moving (rule M2).
+/// owners, unless the partition is moving or has lost owners (rules M2 and M5).
 struct WriteQuorum: Sendable {
     private let ownerCount: Int
-    let isJoint: Bool
+    let rule: QuorumRule
     /// The fewest holders with which a read in an earlier epoch may have returned the version.
     private var earlierSize = Int.max
     /// Whether a quorum read in this epoch has returned a newer version, so that no later read can
     /// return this one.
     var isOverwritten = false
 
-    init(ownerCount: Int, isJoint: Bool) { (self.ownerCount, self.isJoint) = (ownerCount, isJoint) }
+    init(ownerCount: Int, rule: QuorumRule) { (self.ownerCount, self.rule) = (ownerCount, rule) }
 
     /// The number of replicas that must accept a write, so that every later quorum has it.
-    var size: Int { Consistency.quorum.required(of: ownerCount, isJoint: isJoint) }
+    var size: Int { Consistency.quorum.required(of: ownerCount, under: rule) }
 
     /// The fewest holders with which a read may have returned the version until now.
     var pastSize: Int { min(size, earlierSize) }
 
-    /// The fewest holders that form a quorum before or after the move.
-    private var adjacentSize: Int { isJoint ? size - 1 : size }
+    /// The fewest holders that form a quorum before or after the next change.
+    private var adjacentSize: Int {
+        Consistency.quorum.required(of: rule.isJoint ? ownerCount - 1 : ownerCount)
+    }
 
     /// Whether no read can have returned a version that this many owners never held.
     func wasNeverRead(rejections: Int) -> Bool { ownerCount - rejections < pastSize }
@@ -33,8 +35,8 @@ struct WriteQuorum: Sendable {
     mutating func includePreviousEpoch() { earlierSize = min(earlierSize, adjacentSize) }
 
     /// The quorum for a new list of owners, which lacks `departed` of the present ones.
-    func rerouted(ownerCount: Int, isJoint: Bool, departed: Int) -> WriteQuorum {
-        var next = WriteQuorum(ownerCount: ownerCount, isJoint: isJoint)
+    func rerouted(ownerCount: Int, rule: QuorumRule, departed: Int) -> WriteQuorum {
+        var next = WriteQuorum(ownerCount: ownerCount, rule: rule)
         next.earlierSize = min(pastSize - departed, adjacentSize, next.adjacentSize)
         return next
     }

@@ -17,7 +17,7 @@ extension AtomicCommandCoordinator {
         if proposer == nil {
             let owners = context.topology?.owners(of: partition) ?? []
             if let quorumFailure = QuorumFailure.ifUnavailable(
-                owners: owners, isJoint: context.isJoint(partition), level: .quorum,
+                owners: owners, rule: context.quorumRule(of: partition), level: .quorum,
                 isLive: { context.isReachable($0) })
             {
                 let failure = quorumFailure.failure(naming: { context.name(of: $0) })

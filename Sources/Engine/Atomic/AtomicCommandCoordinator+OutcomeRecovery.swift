@@ -122,7 +122,7 @@ extension AtomicCommandCoordinator {
         }
         if acceptedCount
             >= Consistency.quorum.required(
-                of: owners.count, isJoint: context.isJoint(Partition(of: pending.key)))
+                of: owners.count, under: context.quorumRule(of: Partition(of: pending.key)))
         {
             return finishAsApplied(requestID, recovery.response, &context, &replica)
         }

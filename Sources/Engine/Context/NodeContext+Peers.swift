@@ -15,6 +15,10 @@ extension NodeContext {
     /// Whether requests for the partition need a joint quorum (rule M2).
     func isJoint(_ partition: Partition) -> Bool { topology?.isJoint(partition) ?? false }
 
+    func quorumRule(of partition: Partition) -> QuorumRule {
+        topology?.quorumRule(of: partition) ?? .majority
+    }
+
     /// Whether a request that was routed in `epoch` went to the owners that this node knows for the
     /// partition (rule M1). A node that is behind the sender cannot tell.
     func admits(epoch: UInt64, for partition: Partition) -> Bool {

@@ -49,11 +49,11 @@ struct ReadPath: ~Copyable {
         var read = PendingRead(
             key: key, partition: partition,
             coordinator: ReadCoordinator(
-                owners: owners, isJoint: context.isJoint(partition), level: level, local: local,
+                owners: owners, rule: context.quorumRule(of: partition), level: level, local: local,
                 atLeast: atLeast ?? .zero),
             ballot: ballot, purpose: purpose, deadline: deadline, startedAt: context.now.instant)
         if let quorumFailure = QuorumFailure.ifUnavailable(
-            owners: owners, isJoint: read.coordinator.isJoint, level: level, local: local,
+            owners: owners, rule: read.coordinator.rule, level: level, local: local,
             isLive: { context.isReachable($0) })
         {
             return finish(read, with: .failed(quorumFailure), &context, &replica)

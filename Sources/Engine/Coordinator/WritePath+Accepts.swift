@@ -13,7 +13,7 @@ extension WritePath {
         let partition = Partition(of: record.key)
         let owners = context.topology?.owners(of: partition) ?? []
         let coordinator = WriteCoordinator(
-            owners: owners, isJoint: context.isJoint(partition), level: request.level,
+            owners: owners, rule: context.quorumRule(of: partition), level: request.level,
             version: record.version, versionSource: .existing,
             deferredLocal: request.isSingleRecord && owners.count > 1 ? context.id : nil)
         write(

@@ -58,7 +58,7 @@ extension WritePath {
             write.withheldFrom += owners.filter { !write.coordinator.owners.contains($0) }
         }
         write.coordinator.reroute(
-            to: owners, isJoint: context.isJoint(write.partition), local: local)
+            to: owners, rule: context.quorumRule(of: write.partition), local: local)
         (write.startedAt, write.isResendScheduled, write.isReadingOutcome) = (nil, false, false)
         context.metrics.rebalance.reroutedRequests += 1
         let attempt = context.nextID()

@@ -67,7 +67,7 @@ struct WritePath: ~Copyable {
         let defersLocalWrite =
             versionSource != .existing && level != .one && local?.size != 1 && owners.count > 1
         var coordinator = WriteCoordinator(
-            owners: owners, isJoint: context.isJoint(partition), level: level, local: local,
+            owners: owners, rule: context.quorumRule(of: partition), level: level, local: local,
             version: version, versionSource: versionSource,
             deferredLocal: defersLocalWrite ? context.id : nil)
         if versionSource == .existing { coordinator.includePreviousEpoch() }
@@ -130,7 +130,7 @@ struct WritePath: ~Copyable {
     ) {
         let (owners, level) = (write.coordinator.owners, write.coordinator.level)
         if let quorumFailure = QuorumFailure.ifUnavailable(
-            owners: owners, isJoint: write.coordinator.isJoint, level: level,
+            owners: owners, rule: write.coordinator.rule, level: level,
             local: write.coordinator.local, isLive: { context.isReachable($0) })
         {
             return finish(write, with: .failed(quorumFailure), &context)

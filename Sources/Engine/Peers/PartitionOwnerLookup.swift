@@ -53,12 +53,13 @@ struct PartitionOwnerLookup {
             topology.plan == nil && topology.ownersPerPartition == width
             ? []
             : Partition.all.map {
-                topology.isJoint($0) ? 0 : UInt8(clamping: topology.ownerIndexes(of: $0).count)
+                topology.quorumRule(of: $0) == .majority
+                    ? UInt8(clamping: topology.ownerIndexes(of: $0).count) : 0
             }
     }
 
-    /// The number of the partition's owners. It is 0 during the joint phase of a move, in which
-    /// requests take the general path.
+    /// The number of the partition's owners. It is 0 while a majority of them is not a quorum, so
+    /// that requests take the general path.
     @inline(__always)
     func ownerCount(of partition: Partition) -> Int {
         counts.isEmpty ? maxOwnerCount : Int(counts[Int(partition.number)])

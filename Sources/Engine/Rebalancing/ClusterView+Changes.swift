@@ -58,8 +58,14 @@ extension ClusterView {
         return ids.sorted()
     }
 
-    func requireNoPlan() throws(Failure) {
-        guard topology.plan != nil else { return }
+    /// Whether a change may start: no plan is in progress, or one is held up for as long as nothing
+    /// changes. The new plan then includes the moves that are left.
+    var allowsNewPlan: Bool {
+        topology.plan == nil || blockers.contains { $0.isOutOfSpace || downFor[$0.id] != nil }
+    }
+
+    func requireNoRunningPlan() throws(Failure) {
+        guard !allowsNewPlan else { return }
         throw Self.refusal(
             "a rebalance is in progress, with \(topology.remainingMoves) moves left; wait for it"
                 + " (grepvine topology --wait) or abort it (grepvine topology abort)", .conflict)
@@ -70,7 +76,7 @@ extension ClusterView {
             if topology.members.contains(where: { $0.state == .joining }) { return nil }
             throw Self.refusal("no node is waiting to join")
         }
-        try requireNoPlan()
+        try requireNoRunningPlan()
         var draft = TopologyDraft(topology)
         for var candidate in candidates {
             candidate.state = .joining
@@ -81,7 +87,7 @@ extension ClusterView {
 
     private func draining(_ ids: [NodeID]) throws(Failure) -> Topology? {
         guard !ids.allSatisfy({ topology.member($0)?.state == .leaving }) else { return nil }
-        try requireNoPlan()
+        try requireNoRunningPlan()
         let unreachable = ids.filter { !reachable.contains($0) }
         guard unreachable.isEmpty else {
             throw Self.refusal(
@@ -103,95 +109,76 @@ extension ClusterView {
         return try planned(draft)
     }
 
-    private func removing(_ ids: [NodeID], force: Bool) throws(Failure) -> Topology {
-        let live = ids.filter { downFor[$0] == nil }
-        guard live.isEmpty else {
-            throw Self.refusal(
-                "\(names(of: live)) has not been declared dead; use grepvine leave for a live"
-                    + " member"
-            )
-        }
-        var draft = TopologyDraft(topology)
-        for id in ids { draft.remove(id) }
-        // An owner that is recovering may be waiting for the very members that are removed.
-        let lost = Partition.all.count { partition in
-            let owners = draft.owners[Int(partition.number)]
-            return owners.allSatisfy(recovering.contains)
-                && owners.count < topology.establishedOwners(of: partition).count
-        }
-        guard lost == 0 || force else {
-            throw Self.refusal(
-                "\(lost) of the \(Partition.count) partitions have no other owner with their data;"
-                    + " restart one of"
-                    + " their owners, or give up their data with --force", .dataLoss)
-        }
-        // Members that were leaving stay if the others can no longer hold all replicas.
-        if Self.processCount(staying: draft.members) < topology.replicas {
-            for index in draft.members.indices where draft.members[index].state == .leaving {
-                draft.members[index].state = .active
-            }
-        }
-        guard force else { return try planned(draft) }
-        draft.replan()
-        return hasCouncilMajority ? draft.build() : try bypassingCouncil(draft)
-    }
-
-    /// The number of epochs that a topology skips if it was not decided by the council. It then
-    /// outranks any that the lost members have decided without telling the others.
-    static let forcedEpochGap: UInt64 = 1000
-
-    private func bypassingCouncil(_ draft: TopologyDraft) throws(Failure) -> Topology {
-        let unsure = draft.members.map(\.id).filter {
-            !reachable.contains($0) || reports[$0]?.epoch != topology.epoch
-        }
-        guard unsure.isEmpty else {
-            throw Self.refusal(
-                "the council has no majority, so all remaining members must be running and in"
-                    + " epoch \(topology.epoch); restart or also remove \(names(of: unsure))",
-                .unavailable)
-        }
-        return draft.build(epoch: topology.epoch + Self.forcedEpochGap)
-    }
-
     private func aborting() throws(Failure) -> Topology? {
         guard let plan = topology.plan else { throw Self.refusal("no rebalance is in progress") }
-        guard !plan.isRollback else { return nil }
+        guard !plan.isRollback else {
+            guard blockers.contains(where: \.isOutOfSpace) else { return nil }
+            throw Self.refusal(
+                "the rebalance is being rolled back already, and waits for space; add a node",
+                .conflict)
+        }
         var draft = TopologyDraft(topology)
         draft.rollBack()
-        guard draft.members != topology.members || draft.replicas != topology.replicas,
-            Self.processCount(staying: draft.members) > 0
-        else { throw Self.refusal("the removal of a member cannot be aborted") }
+        guard draft.members != topology.members || draft.replicas != topology.replicas else {
+            throw Self.refusal("the removal of a member cannot be aborted")
+        }
+        let left = Self.processCount(staying: draft.members)
+        guard left >= plan.originCopies else {
+            throw Self.refusal(
+                "members were removed since the rebalance began, and after a rollback the cluster"
+                    + " could keep \(left) of the \(plan.originCopies) replicas of each key")
+        }
         if draft.replicas != topology.replicas
             || draft.members.map(\.weight) != topology.members.map(\.weight)
         {
             draft.settings = nextSettings
         }
-        return draft.build()
+        return try requiringSpace(draft.build())
     }
 
     /// Completes a draft with a plan, and checks that the receivers have the space for it.
     func planned(_ draft: TopologyDraft) throws(Failure) -> Topology {
         var draft = draft
         draft.replan()
-        let next = draft.build()
-        let partitionBytes = partitionBytes
+        return try requiringSpace(draft.build())
+    }
+
+    /// Returns `next` if its plan fits, or lacks less space than the plan that it replaces.
+    private func requiringSpace(_ next: Topology) throws(Failure) -> Topology {
+        guard let fullest = fullestReceiver(in: next),
+            fullest.load > max(1, fullestReceiver(in: topology)?.load ?? 0)
+        else { return next }
+        throw Self.refusal(
+            "\(name(of: fullest.member)) would hold about \(fullest.bytes) bytes, and has space for"
+                + " \(fullest.capacity) (--max-memory, or the free space of its disk)", .overloaded)
+    }
+
+    /// The expected size of a member at the end of a plan, and its limit.
+    private struct ExpectedSize {
+        let member: Member
+        let bytes: Int
+        let capacity: Int
+
+        var load: Double { Double(bytes) / Double(max(1, capacity)) }
+    }
+
+    /// Of the members that grow by the plan of `next`, the one that is fullest at its end.
+    private func fullestReceiver(in next: Topology) -> ExpectedSize? {
         var gains: [NodeID: Int] = [:]
         for partition in Partition.all {
-            for owner in next.targetOwners(of: partition) where !next.isOwner(owner, of: partition)
-            {
-                gains[owner, default: 0] += partitionBytes
+            for owner in next.targetOwners(of: partition) { gains[owner, default: 0] += 1 }
+            for owner in topology.owners(of: partition) { gains[owner, default: 0] -= 1 }
+        }
+        let partitionBytes = partitionBytes
+        return next.members.compactMap { member in
+            guard let report = reports[member.id], let capacity = report.capacityBytes else {
+                return nil
             }
-        }
-        for member in next.members {
-            guard let gain = gains[member.id], let report = reports[member.id],
-                let capacity = report.capacityBytes, report.dataBytes + gain > capacity
-            else { continue }
-            throw Self.refusal(
-                "\(name(of: member)) would hold about \(report.dataBytes + gain) bytes, and has"
-                    + " space for \(capacity) (--max-memory, or the free space of its disk)",
-                .overloaded)
-        }
-        return next
+            let gain = gains[member.id, default: 0] - report.copied.count
+            guard gain > 0 else { return nil }
+            return ExpectedSize(
+                member: member, bytes: report.dataBytes + gain * partitionBytes, capacity: capacity)
+        }.max { $0.load < $1.load }
     }
 
     /// The number of processes that keep their partitions.

@@ -45,7 +45,7 @@ extension ClusterView {
     }
 
     private func admission(autoJoin: Bool) -> (TopologyReport.WaitingNode.Admission, String) {
-        guard topology.plan == nil else {
+        guard allowsNewPlan else {
             return (autoJoin ? .automatic : .manual, "another rebalance is in progress")
         }
         do throws(Failure) {
@@ -58,39 +58,61 @@ extension ClusterView {
             : (.manual, "auto-join is off; admit it with grepvine topology apply")
     }
 
-    /// The reasons why moves of the current plan cannot proceed.
-    private var obstacles: [String] {
+    /// The members that hold up moves of the current plan, because they are not up or are full.
+    var blockers: [(id: NodeID, isOutOfSpace: Bool)] {
         guard topology.plan != nil else { return [] }
-        var reasons: [String] = []
-        if !hasCouncilMajority {
-            reasons.append(
-                "the council has no majority: \(names(of: missingVoters)) cannot vote")
-        }
-        var (blockers, receivers) = (Set<NodeID>(), Set<NodeID>())
+        var (needed, receivers) = (Set<NodeID>(), Set<NodeID>())
         for partition in Partition.all {
             guard let move = topology.move(of: partition) ?? topology.nextMove(of: partition)
             else { continue }
-            if let destination = move.destination { receivers.insert(destination) }
+            let owners = topology.establishedOwners(of: partition)
+            receivers.formUnion(
+                move.destination.map { [$0] } ?? owners.filter { $0 != move.source })
             if let destination = move.destination, !reachable.contains(destination) {
-                blockers.insert(destination)
+                needed.insert(destination)
             } else if !isAvailable(move, of: partition, excluding: recovering) {
-                blockers.formUnion(topology.establishedOwners(of: partition))
+                needed.formUnion(owners)
             }
         }
-        for member in topology.members {
-            let (name, condition) = (name(of: member), condition(of: member.id))
-            if blockers.contains(member.id), condition != .up {
-                let unit = member.process.isEmpty ? name : member.process
-                let advice =
-                    condition == .dead ? "; restart it, or run grepvine remove \(unit)" : ""
-                reasons.append("\(name) is \(condition.rawValue)\(advice)")
-            } else if receivers.contains(member.id),
-                reports[member.id]?.flags.contains(.isOutOfSpace) == true
-            {
-                reasons.append("\(name) is out of memory or disk space")
-            }
+        return topology.members.map(\.id).compactMap { id in
+            if needed.contains(id), condition(of: id) != .up { return (id, false) }
+            let isFull =
+                receivers.contains(id) && reports[id]?.flags.contains(.isOutOfSpace) == true
+            return isFull ? (id, true) : nil
+        }
+    }
+
+    /// The reasons why moves of the current plan cannot proceed, each with a remedy.
+    private var obstacles: [String] {
+        var reasons = blockers.compactMap { id, isOutOfSpace in
+            topology.member(id).map { isOutOfSpace ? lackOfSpace(on: $0) : absence(of: $0) }
+        }
+        if topology.plan != nil, !hasCouncilMajority {
+            reasons.insert(
+                "the council has no majority: \(names(of: missingVoters)) cannot vote; restart"
+                    + " them, or remove those that are lost for good with --force", at: 0)
         }
         return reasons
+    }
+
+    private func lackOfSpace(on member: Member) -> String {
+        "\(name(of: member)) is out of memory or disk space; add a node, delete keys, or restart it"
+            + " with more space"
+    }
+
+    private func absence(of member: Member) -> String {
+        let condition = condition(of: member.id)
+        let state = "\(name(of: member)) is \(condition.rawValue)"
+        guard condition == .dead else {
+            return state + (condition == .unreachable ? "; check its process and the network" : "")
+        }
+        let unit = unitName(of: member)
+        let removed = Set((try? members(named: [unit])) ?? [member.id])
+        guard partitionsAtRisk(without: removed).isEmpty else {
+            return state + "; restart it, or give up the writes that only it has with grepvine"
+                + " remove --force \(unit)"
+        }
+        return state + "; restart it, or run grepvine remove \(unit)"
     }
 
     /// Returns the reasons why the named members must not be stopped together now; none if every

@@ -56,11 +56,14 @@ extension ClusterView {
         return step
     }
 
-    /// The partitions that a node has copied, and those that have more owners than their target.
+    /// The partitions that a node has copied, and those whose next move may need no copy.
     private var candidatesForJointPhase: PartitionSet {
         let targetWidth = topology.targetOwners(of: Partition(number: 0)).count
-        let shrinking = Partition.all.filter { topology.owners.range(of: $0).count > targetWidth }
-        return reports.values.reduce(into: PartitionSet(shrinking)) { $0.formUnion($1.copied) }
+        let others = Partition.all.filter {
+            topology.owners.range(of: $0).count > targetWidth
+                || topology.rebalance.staleOwners[$0] != nil
+        }
+        return reports.values.reduce(into: PartitionSet(others)) { $0.formUnion($1.copied) }
     }
 
     /// A node's report, if it was made under the partition's current owners.
@@ -87,8 +90,7 @@ extension ClusterView {
         let owners = topology.establishedOwners(of: partition)
         let count = owners.count { reachable.contains($0) && !unfit.contains($0) }
         guard let destination = move.destination else { return count == owners.count }
-        return reachable.contains(destination)
-            && count >= Consistency.quorum.required(of: owners.count)
+        return reachable.contains(destination) && count >= topology.establishedQuorum(of: partition)
     }
 
     /// Whether the next epoch should wait for more moves to become ready. It should not if a joint
@@ -104,18 +106,4 @@ extension ClusterView {
             && (copied < RebalanceStep.batchSize || !hasRoom)
     }
 
-    /// The members that have been down for `duration`, if removing them loses no acknowledged write
-    /// and the others can restore all replicas. Otherwise none.
-    func removableMembers(downFor duration: Duration) -> [Member] {
-        let dead = topology.members.filter { downFor[$0.id].map { $0 >= duration } ?? false }
-        let live = topology.members.filter { reachable.contains($0.id) }
-        guard !dead.isEmpty, Self.processCount(staying: live) >= topology.replicas,
-            Partition.all.allSatisfy({ partition in
-                let owners = topology.establishedOwners(of: partition)
-                return owners.count { !reachable.contains($0) || recovering.contains($0) }
-                    < Consistency.quorum.required(of: owners.count)
-            })
-        else { return [] }
-        return dead
-    }
 }

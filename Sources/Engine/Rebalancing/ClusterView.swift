@@ -21,12 +21,14 @@ struct ClusterView {
     var renamed: [NodeID: String] = [:]
     /// The flags of the members that have reported them, until the cluster has settings.
     var flagValues: [NodeID: [String: String]] = [:]
+    var plantedBug: NodeConfiguration.PlantedBug?
 
     init(_ topology: Topology) { self.topology = topology }
 
     init(_ topology: Topology, reports: [NodeID: RebalanceReport], _ context: borrowing NodeContext)
     {
         (self.topology, self.reports) = (topology, reports)
+        plantedBug = context.configuration.plantedBug
         for member in topology.members {
             let seen = context.gossip.member(member.id)
             if let seen, seen.name != member.name { renamed[member.id] = seen.name }
@@ -54,6 +56,11 @@ struct ClusterView {
     }
 
     func name(of member: Member) -> String { renamed[member.id] ?? member.name }
+
+    /// The name by which commands refer to the member: that of its process, if it has several nodes.
+    func unitName(of member: Member) -> String {
+        member.process.isEmpty ? name(of: member) : member.process
+    }
 
     func names(of ids: [NodeID]) -> String {
         ids.compactMap(topology.member).map(name).sorted().shortList

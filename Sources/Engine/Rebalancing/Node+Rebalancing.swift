@@ -29,7 +29,7 @@ extension Node {
         context.isRebalancingUnderLoad =
             topology?.plan != nil && recovery.moves.pacer.isUnderLoad(context)
         register.tick(&context)
-        rebalancer.expireChanges(&context)
+        rebalancer.tick(&context)
         recovery.tickMoves(&context, &replica)
         dispatchEvents()
         stepRebalance()
@@ -109,6 +109,10 @@ extension Node {
         if context.votes != nil { report.flags.insert(.isVoter) }
         (report.epoch, report.settingsVersion) = (context.epoch, topology?.settings.version ?? 0)
         (report.copied, report.caughtUp) = (replica.moves.copied, replica.moves.caughtUp)
+        if replica.recoveringCount > 0 {
+            report.recovering = PartitionSet(
+                Partition.all.filter { replica.partitions.isRecovering($0) })
+        }
         report.dataBytes = store.dataBytes
         if context.limits.eviction == .noeviction {
             report.capacityBytes =

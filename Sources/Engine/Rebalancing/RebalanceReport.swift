@@ -26,6 +26,8 @@ struct RebalanceReport: DecodablePeerMessage, Equatable {
     /// The partitions that are ready for their joint phase, and those that are ready to leave it.
     var copied = PartitionSet()
     var caughtUp = PartitionSet()
+    /// The partitions in which the node has lost data that it has not recovered yet.
+    var recovering = PartitionSet()
     /// The size in bytes of the node's records and key index, and the most that it can hold. The
     /// capacity is nil if there is no limit, or if the node evicts.
     var dataBytes = 0
@@ -36,13 +38,14 @@ struct RebalanceReport: DecodablePeerMessage, Equatable {
     init() {}
 
     func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 300)
+        var body = ByteWriter(capacity: 430)
         body.write(flags.rawValue)
         body.write(epoch)
         body.write(settingsVersion)
         for count in [dataBytes, capacityBytes ?? 0, receivedBytes] { body.write(UInt64(count)) }
         copied.write(to: &body)
         caughtUp.write(to: &body)
+        recovering.write(to: &body)
         return body.bytes
     }
 
@@ -54,14 +57,14 @@ struct RebalanceReport: DecodablePeerMessage, Equatable {
             let capacity = readCount(), let receivedBytes = readCount(),
             let copied = PartitionSet(reading: &reader),
             let caughtUp = PartitionSet(reading: &reader),
-            reader.remaining == 0
+            let recovering = PartitionSet(reading: &reader), reader.remaining == 0
         else { return nil }
         (self.flags, self.epoch, self.settingsVersion) = (
             Flags(rawValue: flags), epoch, settingsVersion
         )
         (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
         capacityBytes = capacity == 0 ? nil : capacity
-        (self.copied, self.caughtUp) = (copied, caughtUp)
+        (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {

@@ -43,7 +43,9 @@ struct Rebalancer {
     private var candidates: (ids: [NodeID], since: Instant) = ([], .start)
     /// No automatic change is planned before this time, after one was refused.
     private var nextAutomaticChange = Instant.start
-    private var loggedRefusal: String?
+    /// The kinds of refusal that were logged since the last plan began.
+    private var loggedRefusals: Set<Failure.Code> = []
+    private var autoRemoval = AutoRemovalTimer()
     /// When this node adopted the topology that no longer has it as a member.
     private(set) var leftAt: Instant?
 
@@ -90,6 +92,7 @@ struct Rebalancer {
             changes.removeFirst().change.finish(.topology(new), &context)
         }
         if let plan = new.plan, plan.epoch != old?.plan?.epoch {
+            loggedRefusals = []
             context.metrics.rebalance.receivedBeforePlan = context.metrics.rebalance.receivedBytes
             context.log(
                 .info, plan.isRollback ? "rebalance-aborted" : "rebalance-started",
@@ -99,8 +102,19 @@ struct Rebalancer {
         }
     }
 
+    /// Must be called periodically.
+    mutating func tick(_ context: inout NodeContext) {
+        let isPossible =
+            context.configuration.rebalance.autoRemoveAfter != nil
+            && view(context)?.canRemoveUnreachableMembers == true
+        autoRemoval.update(
+            isRemovalPossible: isPossible || context.configuration.plantedBug == .countedIsolation,
+            at: context.now.instant, maxInterval: context.timeouts.operation)
+        expireChanges(&context)
+    }
+
     /// Fails the changes on which the council has not decided in time.
-    mutating func expireChanges(_ context: inout NodeContext) {
+    private mutating func expireChanges(_ context: inout NodeContext) {
         while let first = changes.first, first.deadline <= context.now.instant {
             let reason = "timed out waiting for the council to decide on the next topology"
             let failure =
@@ -161,28 +175,28 @@ struct Rebalancer {
         guard nextAutomaticChange <= now else { return nil }
         // Nodes that start together join in one plan.
         let settling = max(.seconds(1), context.configuration.gossip.probeInterval * 2)
-        let dead = settings.autoRemoveAfter.map(view.removableMembers) ?? []
-        let change: TopologyChange
-        if !dead.isEmpty {
-            change = .remove(
-                dead.map { $0.process.isEmpty ? view.name(of: $0) : $0.process }, force: false)
-        } else if settings.autoJoin, view.topology.plan == nil, !candidates.ids.isEmpty,
-            candidates.since + settling <= now
+        var changes: [TopologyChange] = []
+        if let delay = settings.autoRemoveAfter, autoRemoval.hasRun(for: delay) {
+            let names = view.removableMembers(downFor: delay).map(view.unitName)
+            if !names.isEmpty { changes.append(.remove(names, force: false)) }
+        }
+        // A removal that is refused for lack of space becomes possible after a join.
+        if settings.autoJoin, !candidates.ids.isEmpty, candidates.since + settling <= now,
+            view.allowsNewPlan
         {
-            change = .join
-        } else {
-            return nil
+            changes.append(.join)
         }
-        do throws(Failure) {
-            return try view.topology(after: change)
-        } catch {
-            nextAutomaticChange = now + .seconds(1)
-            if loggedRefusal != error.code.rawValue {
-                context.log(.warning, "rebalance-refused", ["reason": .text(error.message)])
+        for change in changes {
+            do throws(Failure) {
+                return try view.topology(after: change)
+            } catch {
+                nextAutomaticChange = now + .seconds(1)
+                if loggedRefusals.insert(error.code).inserted {
+                    context.log(.warning, "rebalance-refused", ["reason": .text(error.message)])
+                }
             }
-            loggedRefusal = error.code.rawValue
-            return nil
         }
+        return nil
     }
 
     private mutating func nextTopology(ofPlanIn view: ClusterView, _ context: inout NodeContext)
@@ -191,7 +205,6 @@ struct Rebalancer {
         let (topology, now) = (view.topology, context.now.instant)
         let age = now - (adoptions.last?.at ?? now)
         guard topology.plan != nil else { return nil }
-        loggedRefusal = nil
         guard topology.remainingMoves > 0 else {
             var draft = TopologyDraft(topology)
             draft.finishPlan()

@@ -102,12 +102,9 @@ package struct RecoveryTracker: Sendable {
         topology.establishedOwners(of: partition).filter { $0 != node }
     }
 
-    /// Number of other owners to reconcile with: RF − W + 1. After the removal of a dead owner, a
-    /// write may be on one owner fewer, and it takes a majority to find it.
+    /// Number of other owners to reconcile with: RF − W + 1, also after owners were removed.
     private func needed(for partition: Partition) -> Int {
-        let owners = topology.establishedOwners(of: partition).count
-        let majority = Consistency.quorum.required(of: owners)
-        return owners < topology.replicas ? majority : owners - majority + 1
+        topology.maxStaleOwners(of: partition) + 1
     }
 
     /// Stores the progress. Recovery of the partition is complete once it has been reconciled with

@@ -144,8 +144,8 @@ extension ReplicaRecovery {
         _ context: borrowing NodeContext
     ) -> [NodeID]? {
         let owners = topology.establishedOwners(of: partition)
-        let majority = Consistency.quorum.required(of: owners.count)
-        var needed = min(majority, owners.count { $0 != context.id }) - done.count
+        let quorum = topology.establishedQuorum(of: partition)
+        var needed = min(quorum, owners.count { $0 != context.id }) - done.count
         let leaving = topology.move(of: partition)?.source
         let candidates = sources(among: owners, preferring: leaving, context)
             .filter { !done.contains($0) }

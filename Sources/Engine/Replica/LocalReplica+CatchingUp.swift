@@ -78,8 +78,7 @@ extension LocalReplica {
             context.gossip.member(owner)?.metadata.recovering == 0
         else { return }
         for partition in partitions {
-            let owners = topology.ownerIndexes(of: partition).count
-            let needed = max(1, owners - topology.repliesNeeded(at: .quorum, for: partition))
+            let needed = max(1, topology.maxStaleOwners(of: partition))
             self.partitions.recordMatch(partition, with: owner, at: instant, needed: needed)
         }
     }

@@ -58,6 +58,7 @@ extension Node {
         guard let move = topology.move(of: partition) ?? topology.nextMove(of: partition) else {
             return ""
         }
+        guard move != .catchUp else { return "; the owners have yet to catch up after a removal" }
         let source = move.source.map { " from \(context.name(of: $0))" } ?? ""
         let destination = move.destination.map { " to \(context.name(of: $0))" } ?? ""
         let verb = topology.isJoint(partition) ? "is moving" : "will move"

@@ -55,7 +55,7 @@ extension ClusterView {
 
     private func setting(replicas: Int) throws(Failure) -> Topology? {
         guard replicas != topology.replicas else { return nil }
-        try requireNoPlan()
+        try requireNoRunningPlan()
         let count = Self.processCount(staying: topology.members)
         guard replicas <= max(count, topology.replicas) else {
             throw Self.refusal(
@@ -73,7 +73,7 @@ extension ClusterView {
             draft.members[index].weight = weight
         }
         guard draft.members != topology.members else { return nil }
-        try requireNoPlan()
+        try requireNoRunningPlan()
         draft.settings = nextSettings
         return try planned(draft)
     }

@@ -26,9 +26,7 @@ extension TombstoneGC {
     func allowsPartialRound(_ count: Int, of partition: Partition, _ context: borrowing NodeContext)
         -> Bool
     {
-        let owners = context.routes.ownerCount(of: partition)
-        return pressure == .critical
-            && count > owners - Consistency.quorum.repliesNeeded(of: owners)
+        pressure == .critical && count > context.topology?.maxStaleOwners(of: partition) ?? count
     }
 
     /// Tracks unreachable members. Under memory pressure, excludes any member that has been

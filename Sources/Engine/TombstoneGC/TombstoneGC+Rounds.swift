@@ -29,7 +29,8 @@ extension TombstoneGC {
         of partition: Partition, with participants: [NodeID], _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        let includesAllOwners = participants.count == context.routes.ownerCount(of: partition)
+        let includesAllOwners =
+            participants.count == context.topology?.ownerIndexes(of: partition).count
         rounds[partition] = Round(
             limit: includesAllOwners ? limit : limit.partialLimit(round: context.nextID()),
             participants: participants, deadline: context.now.instant)

@@ -80,8 +80,8 @@ struct SpaceClaim {
     private(set) var growth: [NodeID: Int] = [:]
     /// The most that the transaction appends to any owner's log; 0 for a small removal.
     private var logBytes = 0
-    /// The distinct sets of owners of the written keys, and whether each needs a joint quorum.
-    private var ownerSets: [(owners: [NodeID], isJoint: Bool)] = []
+    /// The distinct sets of owners of the written keys, each with the rule for its quorums.
+    private var ownerSets: [(owners: [NodeID], rule: QuorumRule)] = []
     var granted: [NodeID] = []
     var refused: [NodeID] = []
     /// The owners that were asked for their free space and have not replied.
@@ -106,9 +106,9 @@ struct SpaceClaim {
         for record in records where !record.contentType.isChunk {
             let partition = Partition(of: record.key)
             let owners = context.topology?.owners(of: partition) ?? []
-            let isJoint = context.isJoint(partition)
-            if !ownerSets.contains(where: { $0 == (owners, isJoint) }) {
-                ownerSets.append((owners, isJoint))
+            let rule = context.quorumRule(of: partition)
+            if !ownerSets.contains(where: { $0 == (owners, rule) }) {
+                ownerSets.append((owners, rule))
             }
             let bytes = Self.size(of: record) - (sizes[record.key] ?? 0)
             for owner in owners { growth[owner, default: 0] += bytes }
@@ -135,9 +135,9 @@ struct SpaceClaim {
 
     /// Whether enough owners of every key have the space.
     func isGranted(at level: Consistency) -> Bool {
-        ownerSets.allSatisfy { owners, isJoint in
+        ownerSets.allSatisfy { owners, rule in
             owners.count { granted.contains($0) }
-                >= level.required(of: owners.count, isJoint: isJoint)
+                >= level.required(of: owners.count, under: rule)
         }
     }
 }

@@ -20,20 +20,23 @@ extension Simulator {
         let write = AcknowledgedWrite(version: version, call: number)
         acknowledgedWrites[key] = write
         // A coordinator that lags behind must not get a quorum from the old owners (rule M1).
-        guard let latest = topologies.latest, !clusterOperator.isRestoringReplicas,
+        guard let latest = topologies.latest,
             latest.changedAt(Partition(of: key)) > calls[number].epoch
         else { return }
-        checkMajority(holds: write, of: key, in: latest, rule: "M1")
+        checkOwners(hold: write, of: key, in: latest, rule: "M1")
     }
 
-    private func checkMajority(
-        holds write: AcknowledgedWrite, of key: Key, in topology: Topology, rule: String
+    /// Checks that no more owners lack the write than the topology's quorums allow for.
+    private func checkOwners(
+        hold write: AcknowledgedWrite, of key: Key, in topology: Topology, rule: String
     ) {
         let owners = topology.establishedOwners(of: Partition(of: key))
         let holders = owners.compactMap(machine(of:)).filter {
             mayHold(write.version, of: key, $0, since: calls[write.call])
         }
-        guard holders.count * 2 <= owners.count else { return }
+        guard owners.count - holders.count > topology.maxStaleOwners(of: Partition(of: key)) else {
+            return
+        }
         violations.append(
             "of the \(owners.count) owners of \(key) in epoch \(topology.epoch), only"
                 + " \(holders.map(\.name)) hold \(write.version) of call \(write.call) (\(rule))")
@@ -51,7 +54,22 @@ extension Simulator {
             let expected = old.owners(of: partition).filter { $0 != move.source }
             guard Set(owners) == Set(expected) else { continue }
             count("write checked at the end of a move")
-            checkMajority(holds: write, of: key, in: new, rule: "M3")
+            checkOwners(hold: write, of: key, in: new, rule: "M3")
+        }
+    }
+
+    /// Checks that only destroyed machines are removed, and that the quorums of the remaining owners
+    /// find each acknowledged write (rule M5).
+    func checkRemovals(from old: Topology, to new: Topology) {
+        let removed = old.members.filter { new.member($0.id) == nil && $0.state != .leaving }
+        guard !removed.isEmpty else { return }
+        for member in removed where machine(of: member.id)?.isInService == true {
+            violations.append("epoch \(new.epoch) removes \(member.name), which is not lost (M5)")
+        }
+        for key in workload.keys {
+            guard let write = acknowledgedWrites[key] else { continue }
+            count("write checked at a removal")
+            checkOwners(hold: write, of: key, in: new, rule: "M5")
         }
     }
 

@@ -56,7 +56,7 @@ package struct SimulationPlan: Sendable {
     package private(set) var searchBatch: Int
     /// The number of machines that form the cluster.
     package private(set) var nodes: Int
-    package let replicas = 3
+    package private(set) var replicas = 3
     /// Whether each node persists its ID and topology.
     package private(set) var disks: [Bool]
     package private(set) var skews: [Duration]
@@ -114,7 +114,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 8
+    package static let latestRevision = 9
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -156,6 +156,24 @@ package struct SimulationPlan: Sendable {
         hasTransactionBursts = revision >= 6 && hasLedger
         if revision >= 7 { applyRevision7(seed: seed) }
         if revision >= 8 { applyRevision8(seed: seed) }
+        if revision >= 9 { addRemovals(seed: seed) }
+    }
+
+    /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
+    private mutating func addRemovals(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 14 << 56)
+        guard topologyScript != nil else {
+            if nodes >= 5, random.oneIn(4) { replicas = 5 }
+            return
+        }
+        guard random.oneIn(4) else { return }
+        let script = TopologyScript(removalsFrom: &random)
+        adopt(script, &random)
+        if script.scenario == .twoOfFiveReplicas { replicas = 5 }
+        guard script.scenario == .automaticRemoval else { return }
+        // Other faults could keep a member away for so long that it is rightly removed.
+        faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
+        faultPhaseDuration += TopologyScript.autoRemoveAfter * 4
     }
 
     /// Adds followers.
@@ -183,7 +201,10 @@ package struct SimulationPlan: Sendable {
         sparesClocksAfterBlackout = true
         var random = SeededGenerator(seed: seed ^ 4 << 56)
         guard fullMemory == nil, random.oneIn(3) else { return }
-        let script = TopologyScript(&random)
+        adopt(TopologyScript(&random), &random)
+    }
+
+    private mutating func adopt(_ script: TopologyScript, _ random: inout SeededGenerator) {
         (topologyScript, nodes) = (script, script.founders)
         let maxSkew: Int64 = hasLargeClockSkew ? 10_000 : 400
         (disks, skews) = ([], [])

@@ -20,6 +20,12 @@ struct SimulatedOperator {
     var requestCount: UInt64 = 0
     /// The time in nanoseconds before which no request is repeated.
     var nextRequestAt: Int64 = 0
+    /// The time in nanoseconds before which the current step does not go on.
+    var pausedUntil: Int64 = 0
+    /// The member that the current step has cut off, and the action that reconnects it.
+    var absentMember: (machine: SimulatedMachine, heal: FaultScheduleState.HealAction)?
+    /// Whether the last request was refused because it could lose data.
+    var wasWarnedOfDataLoss = false
 
     init(_ plan: SimulationPlan) {
         steps = plan.topologyScript?.steps ?? []
@@ -27,5 +33,5 @@ struct SimulatedOperator {
     }
 
     /// Whether a machine has been destroyed and its replicas have not been restored yet.
-    var isRestoringReplicas: Bool { hasBegunStep && steps.first == .remove }
+    var isRestoringReplicas: Bool { hasBegunStep && steps.first?.victims ?? 0 > 0 }
 }

@@ -27,6 +27,7 @@ extension Simulator {
         if new.plan?.isRollback == true { clusterOperator.hasAborted = true }
         checkFinishedMoves(from: old, to: new)
         checkHandovers(from: old, to: new)
+        checkRemovals(from: old, to: new)
         if areFaultsEnabled, new.plan != nil { beginSelectiveLosses() }
         for other in machines where old.member(other.id) != nil && new.member(other.id) == nil {
             other.isInService = false

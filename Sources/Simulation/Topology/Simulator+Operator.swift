@@ -28,8 +28,9 @@ extension Simulator {
             guard machines[index].boot != boot || machines[index].process == nil else { return }
             clusterOperator.awaited = nil
         }
-        guard let topology = topologies.latest else { return }
+        guard let topology = topologies.latest, clusterOperator.pausedUntil <= now else { return }
         guard clusterOperator.hasBegunStep else { return begin(step, in: topology) }
+        if continueRemovals(of: step, in: topology) { return }
         if let plan = topology.plan {
             guard let percent = step.abortPercent, !plan.isRollback,
                 topology.remainingMoves * 100 <= plan.moveCount * percent
@@ -60,6 +61,10 @@ extension Simulator {
             for machine in clusterOperator.subjects { commission(machine) }
         case .rejoin:
             guard restartFormerMember(clusterOperator.subjects[0], in: topology) else { return }
+        case .removeTwo, .removeBesideAbsentMember, .automaticRemoval:
+            guard beginRemovals(of: step) else { return }
+        case .staleReplicas(let count): beginStaleness(of: count)
+        case .outage: beginOutage()
         case .leave, .abortedLeave, .remove:
             guard topology.members.count > minMembers, step != .remove || topology.replicas > 1
             else {
@@ -68,11 +73,11 @@ extension Simulator {
             }
             let machine = random.pick(machinesInService)
             clusterOperator.subjects = [machine]
-            if step == .remove, !destroy(machine) { return }
+            if step == .remove, !destroy([machine]) { return }
         case .setReplicas(let replicas) where replicas > topology.members.count:
             clusterOperator.steps.removeFirst()
             return
-        case .leaveAgain, .setReplicas: break
+        case .leaveAgain, .setReplicas, .enableAutomaticRemoval: break
         }
         (clusterOperator.hasBegunStep, clusterOperator.hasAborted) = (true, false)
         log { "operator begins \(step) with \(clusterOperator.subjects.map(\.name))" }
@@ -98,33 +103,31 @@ extension Simulator {
         return true
     }
 
-    /// Takes a machine out of service if the cluster can afford to lose it, and returns whether it
-    /// did.
-    private func destroy(_ machine: SimulatedMachine) -> Bool {
-        guard areOthersRecovered(than: machine), canLoseReplica else { return false }
-        machine.isInService = false
-        crash(machine.index)
-        return true
-    }
-
     private func hasTakenEffect(_ step: TopologyScript.Step, in topology: Topology) -> Bool {
         let subjects = clusterOperator.subjects
         return switch step {
         case _ where clusterOperator.hasAborted: true
         case .join, .rejoin, .abortedJoin: subjects.allSatisfy { topology.member($0.id) != nil }
-        case .leave, .leaveAgain, .abortedLeave, .remove: topology.member(subjects[0].id) == nil
+        case .leave, .leaveAgain, .abortedLeave, .remove, .removeTwo, .removeBesideAbsentMember,
+            .automaticRemoval:
+            subjects.allSatisfy { topology.member($0.id) == nil }
+        case .staleReplicas, .outage: true
+        case .enableAutomaticRemoval: Self.removesAutomatically(topology)
         case .setReplicas(let replicas): topology.replicas == replicas
         }
     }
 
-    /// The request that starts a step; nil for a join, which the cluster starts by itself.
+    /// The request that starts a step; nil if the step needs none, or is a removal.
     private func change(for step: TopologyScript.Step) -> TopologyChange? {
         let names = clusterOperator.subjects.map(\.name)
         return switch step {
-        case .join, .rejoin, .abortedJoin: nil
         case .leave, .leaveAgain, .abortedLeave: .leave(names)
-        case .remove: .remove(names, force: false)
+        case .enableAutomaticRemoval:
+            .set(
+                name: "auto-remove-after",
+                value: "\(TopologyScript.autoRemoveAfter.wholeMilliseconds)ms")
         case .setReplicas(let replicas): .set(name: "replicas", value: "\(replicas)")
+        default: nil
         }
     }
 
@@ -138,16 +141,20 @@ extension Simulator {
             count(clusterOperator.subjects.count > 1 ? "join of several nodes" : "join")
         case .leave, .leaveAgain, .abortedLeave: count("leave")
         case .setReplicas: count("change of replicas")
-        case .remove:
-            count("removal")
+        case .staleReplicas, .enableAutomaticRemoval: break
+        case .outage: count("outage with automatic removal")
+        case .remove, .removeTwo, .removeBesideAbsentMember, .automaticRemoval:
+            count(step == .automaticRemoval ? "automatic removal" : "removal")
             // A removed node that comes back with its old state must halt.
             let machine = clusterOperator.subjects[0]
             if machine.hasDisk, random.oneIn(2) { start(machine.index) }
         }
     }
 
-    private func submit(_ change: TopologyChange) {
-        let running = machinesInService.filter { $0.process != nil && !$0.isPaused }
+    func submit(_ change: TopologyChange) {
+        let running = machinesInService.filter {
+            $0.process != nil && !$0.isPaused && $0 !== clusterOperator.absentMember?.machine
+        }
         guard clusterOperator.nextRequestAt <= now, !running.isEmpty else { return }
         let machine = random.pick(running)
         log { "operator requests \(change) at \(machine.name)" }
@@ -162,10 +169,11 @@ extension Simulator {
     }
 
     func handleOperatorReply(_ response: Response) {
-        clusterOperator.awaited = nil
+        (clusterOperator.awaited, clusterOperator.wasWarnedOfDataLoss) = (nil, false)
         guard case .failure(let failure) = response else { return log { "operator ← accepted" } }
         log { "operator ← \(failure)" }
         count("failed request of the operator")
+        clusterOperator.wasWarnedOfDataLoss = failure.code == .dataLoss
         clusterOperator.nextRequestAt = now + Self.second / 5
     }
 }

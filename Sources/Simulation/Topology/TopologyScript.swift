@@ -9,6 +9,9 @@ package struct TopologyScript: Sendable {
         case joinThenLeave = "away and back by join and leave"
         case leaveThenRejoin = "away and back by leave and rejoin"
         case mixed = "mixed changes"
+        case twoOfFiveReplicas = "removal of two of five replicas"
+        case secondRemoval = "second removal"
+        case automaticRemoval = "automatic removal"
     }
 
     /// One change. The operator chooses its machines when it begins, and skips a change that the
@@ -23,11 +26,27 @@ package struct TopologyScript: Sendable {
         case leaveAgain
         /// Destroys a machine and removes its member.
         case remove
+        /// Destroys two machines, and removes their members with one request or with two.
+        case removeTwo(inTurn: Bool)
+        /// Destroys a machine while another is cut off, and removes its member. The cluster must
+        /// keep the second member, which is then reconnected.
+        case removeBesideAbsentMember
+        /// Makes this number of machines miss all writes, until the next step has removed others.
+        case staleReplicas(Int)
+        case enableAutomaticRemoval
+        /// Destroys a machine and waits until the cluster has removed its member.
+        case automaticRemoval
+        /// Cuts all links for longer than `autoRemoveAfter`, and restores those of one machine last.
+        case outage
         case setReplicas(Int)
         /// Begins a join or a leave, and aborts it when this percentage of its moves is left.
         case abortedJoin(percentLeft: Int)
         case abortedLeave(percentLeft: Int)
     }
+
+    /// The setting of scripts with automatic removal. It exceeds the longest time that gossip needs
+    /// to find a member again.
+    static let autoRemoveAfter = Duration.seconds(8)
 
     package let scenario: Scenario
     /// The number of machines that form the cluster.
@@ -35,17 +54,33 @@ package struct TopologyScript: Sendable {
     package let steps: [Step]
 
     init(_ random: inout SeededGenerator) {
-        scenario = random.oneIn(2) ? .mixed : random.pick(Scenario.allCases.dropLast())
+        let fixed: [Scenario] = [.oneToThree, .threeToOne, .joinThenLeave, .leaveThenRejoin]
+        scenario = random.oneIn(2) ? .mixed : random.pick(fixed)
         switch scenario {
         case .oneToThree:
             (founders, steps) = (1, random.oneIn(2) ? [.join(2)] : [.join(1), .join(1)])
         case .threeToOne: (founders, steps) = (3, [.setReplicas(1), .leave, .leave])
         case .joinThenLeave: (founders, steps) = (3, [.join(1), .leaveAgain])
         case .leaveThenRejoin: (founders, steps) = (4, [.leave, .rejoin])
-        case .mixed:
+        default:
             founders = random.oneIn(3) ? 3 : 4
             let first = Self.randomStep(canShrink: founders > 3, &random)
             steps = random.oneIn(2) ? [first] : [first, Self.randomStep(canShrink: true, &random)]
+        }
+    }
+
+    /// Creates a script with several removals, or with automatic ones.
+    init(removalsFrom random: inout SeededGenerator) {
+        scenario = random.pick([.twoOfFiveReplicas, .secondRemoval, .automaticRemoval])
+        founders = scenario == .twoOfFiveReplicas && random.oneIn(3) ? 6 : 5
+        switch scenario {
+        case .twoOfFiveReplicas:
+            let next: [Step] = random.pick([[], [], [.join(1)], [.setReplicas(3)]])
+            steps = [.staleReplicas(2), .removeTwo(inTurn: random.oneIn(2))] + next
+        case .secondRemoval: steps = [.staleReplicas(1), .removeBesideAbsentMember]
+        default:
+            let last: Step = random.pick([.outage, .automaticRemoval, .removeBesideAbsentMember])
+            steps = [.enableAutomaticRemoval, last]
         }
     }
 
@@ -80,6 +115,15 @@ extension TopologyScript.Step {
         switch self {
         case .join(let count): count
         case .abortedJoin: 1
+        default: 0
+        }
+    }
+
+    /// The number of machines that the step destroys.
+    var victims: Int {
+        switch self {
+        case .remove, .removeBesideAbsentMember, .automaticRemoval: 1
+        case .removeTwo: 2
         default: 0
         }
     }

@@ -40,6 +40,8 @@ extension Command {
         details: [
             "A member that has only just failed is removed once gossip has declared it dead."
                 + " Remove members that were lost together with one command.",
+            "Refuses without --force if the members may have the only copy of a write that was"
+                + " acknowledged at QUORUM.",
             "Waits until all replicas are restored. Exit code 1 means that --timeout expired.",
         ]
     ) { invocation in
@@ -52,9 +54,9 @@ extension Command {
             let (before, _) = try await watcher.wait(showsProgress: false) {
                 !$0.mayBeDeclaredDead(names, after: $1)
             }
-            let started = try await watcher.submit(
-                .remove(names, force: invocation.values.toggle("force")))
-            for warning in started.removalWarnings(since: before.topology) {
+            let force = invocation.values.toggle("force")
+            let started = try await watcher.submit(.remove(names, force: force))
+            for warning in started.removalWarnings(since: before, isForced: force) {
                 console.printMessage("grepvine: warning: \(warning)")
             }
             let waits = !invocation.values.toggle("no-wait")
@@ -87,16 +89,21 @@ extension TopologyReport {
 }
 
 extension Topology {
-    /// Describes the data and the redundancy that were lost with the members that `old` had and
-    /// this topology lacks.
-    func removalWarnings(since old: Topology) -> [String] {
+    /// Describes the data and the redundancy that were lost with the members that `report` had and
+    /// this topology lacks. Only a forced removal can lose data.
+    func removalWarnings(since report: TopologyReport, isForced: Bool) -> [String] {
+        let old = report.topology
+        let recovering = zip(old.members, report.members).filter { $1.condition == .recovering }
+            .map(\.0.id)
         var (lost, weakened) = (0, 0)
-        for partition in Partition.all {
+        for partition in Partition.all where isForced {
             let owners = old.establishedOwners(of: partition)
-            let kept = owners.count { member($0) != nil }
-            if kept == 0 {
+            let kept = owners.filter { member($0) != nil }
+            if kept.isEmpty {
                 lost += 1
-            } else if owners.count - kept >= Consistency.quorum.required(of: owners.count) {
+            } else if kept.count < owners.count,
+                kept.count(where: { !recovering.contains($0) }) <= old.maxStaleOwners(of: partition)
+            {
                 weakened += 1
             }
         }
@@ -104,8 +111,8 @@ extension Topology {
         if lost > 0 { warnings.append("\(lost) partitions had no other owner, and are now empty") }
         if weakened > 0 {
             warnings.append(
-                "\(weakened) partitions lost a majority of their owners; writes that only the"
-                    + " removed members had are lost")
+                "\(weakened) partitions lost a majority of their owners, counting those that are"
+                    + " recovering; writes that only the removed members had are lost")
         }
         if targetCopies < replicas {
             warnings.append(

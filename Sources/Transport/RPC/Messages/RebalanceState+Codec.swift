@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 extension MsgpackWriter {
     mutating func write(_ state: RebalanceState) {
-        writeArray(count: 3)
+        writeArray(count: 4)
         writeArray(count: state.moves.count)
         for (partition, move) in state.moves.sorted(by: { $0.key < $1.key }) {
             writeArray(count: 3)
@@ -13,16 +13,23 @@ extension MsgpackWriter {
         writeArray(count: state.changedAt.count)
         for epoch in state.changedAt { write(epoch) }
         if let plan = state.plan { write(plan) } else { writeNil() }
+        writeArray(count: state.staleOwners.count)
+        for (partition, count) in state.staleOwners.sorted(by: { $0.key < $1.key }) {
+            writeArray(count: 2)
+            write(UInt64(partition.number))
+            write(count: count)
+        }
     }
 
     private mutating func write(_ plan: RebalancePlan) {
-        writeArray(count: 9)
+        writeArray(count: 10)
         for table in [plan.target, plan.origin] {
             write(binary: PackedUInt16.encode(table.indexes))
             write(binary: PackedUInt16.encode(table.lengths))
         }
         write(count: plan.originReplicas)
         write(binary: PackedUInt16.encode(plan.originWeights))
+        write(count: plan.originCopies)
         write(count: plan.moveCount)
         write(plan.epoch)
         write(plan.isRollback)
@@ -46,26 +53,37 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     mutating func readRebalanceState() throws(MsgpackError) -> RebalanceState {
-        try enterArray(3)
+        try enterArray(4)
         var state = RebalanceState()
         for _ in 0..<(try readArrayCount()) {
             try enterArray(3)
-            let number = try readUInt16()
-            guard number < Partition.count else { throw .invalid("a partition number") }
-            state.moves[Partition(number: number)] = PartitionMove(
+            let partition = try readPartitionNumber()
+            state.moves[partition] = PartitionMove(
                 source: try readOptionalNodeID(), destination: try readOptionalNodeID())
         }
         state.changedAt = try readList { (reader) throws(MsgpackError) in try reader.readUInt() }
         if try !readNilIfPresent() { state.plan = try readRebalancePlan() }
+        for _ in 0..<(try readArrayCount()) {
+            try enterArray(2)
+            let partition = try readPartitionNumber()
+            state.staleOwners[partition] = try readCount()
+        }
         return state
     }
 
+    private mutating func readPartitionNumber() throws(MsgpackError) -> Partition {
+        let number = try readUInt16()
+        guard number < Partition.count else { throw .invalid("a partition number") }
+        return Partition(number: number)
+    }
+
     private mutating func readRebalancePlan() throws(MsgpackError) -> RebalancePlan {
-        try enterArray(9)
+        try enterArray(10)
         return RebalancePlan(
             target: try readOwnerTable(), origin: try readOwnerTable(),
             originReplicas: try readCount(), originWeights: try readPackedNumbers(),
-            moveCount: try readCount(), epoch: try readUInt(), isRollback: try readBool())
+            originCopies: try readCount(), moveCount: try readCount(), epoch: try readUInt(),
+            isRollback: try readBool())
     }
 
     private mutating func readOwnerTable() throws(MsgpackError) -> OwnerTable {
