@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineGossip
 package import GrepvineStorage
 package import GrepvineTransport
 
@@ -55,7 +56,14 @@ extension Node {
     package mutating func handleHello(
         _ hello: HandshakeHello, from address: String
     ) -> Result<HandshakeWelcome, HandshakeError> {
-        context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
+        let reply = context.handleHello(hello, from: address, isPersistent: replica.isPersistent)
+        guard case .success = reply, let peer = hello.sender, let moved = hello.address else {
+            return reply
+        }
+        // The handshake has shut out the previous boot, which can learn that only through gossip.
+        stepGossip { $0.connected(by: peer, at: moved, now: $1, into: &$2) }
+        dispatchEvents()
+        return reply
     }
 
     /// Returns a memory page that the store will soon write to, so that another thread can take the
@@ -87,6 +95,11 @@ extension Node {
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
     ) {
         replica.drainLog(body)
+    }
+
+    /// Reports that the log has been synced up to an earlier value of `store.logEnd`.
+    package mutating func recordSync(upTo position: LogPosition) {
+        replica.recordSync(upTo: position)
     }
 
     /// Whether a checkpoint is worth writing: it would allow log files to be deleted, or the

@@ -155,12 +155,12 @@ package struct Node: ~Copyable {
         context.configuration = applied
         context.votes = state.votes
         context.topologyVerifiedAt = state.isTopologyVerified ? .start : nil
-        if var persisted {
-            if let topology = state.topology {
-                persisted.rollBackIncompleteCollections(in: topology)
-            }
-            replica.restore(persisted, &context)
+        var persisted = persisted
+        if configuration.startsInRecovery, let topology = state.topology {
+            context.distrust(&persisted, in: topology)
         }
+        persisted?.discardAfterLostRecords(in: state.topology, plantedBug: configuration.plantedBug)
+        if let persisted { replica.restore(persisted, &context) }
         start(with: state.topology)
         dispatchEvents()
     }

@@ -34,6 +34,9 @@ public struct NodeConfiguration: Sendable {
     /// The name of the dead member that this node replaces; ignored once the node has joined. If
     /// nil (the default), the node replaces a dead member with its own name.
     public var replaces: String?
+    /// Whether the data directory may be an old copy, such as a restored snapshot. The node then
+    /// recovers from the other replicas before it counts towards any quorum. Default: false.
+    public var startsInRecovery = false
     /// The number of nodes that must see one another to form a new cluster. If nil (the default), a
     /// node with seeds only joins an existing cluster.
     public var expectedNodes: Int?
@@ -163,6 +166,11 @@ public struct NodeConfiguration: Sendable {
         case separateWrites
         /// A node that stops after a failed sync still writes a checkpoint (violates D1).
         case checkpointAfterFailedSync
+        /// A restart after a power failure keeps the records that follow a lost one (violates D2).
+        case recordsAfterGaps
+        /// A restart after a power failure keeps the roots that lack chunks, and the tombstones of
+        /// chunks (violates D2).
+        case rootsWithoutChunks
         /// The chunks of a deleted, overwritten or expired collection are never collected (violates
         /// design decision 0062).
         case leakedChunks

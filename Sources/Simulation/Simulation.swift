@@ -111,6 +111,7 @@ extension Simulator {
         checkChunks()
         withCheckedFollowers(checkRedisHistory)
         checkSpans()
+        if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
     }
 

@@ -52,13 +52,13 @@ extension RecordStore {
         return .accepted
     }
 
-    /// Allocates space for `size` bytes of records. In a persistent store a `BatchHeader` precedes
+    /// Allocates space for `size` bytes of records. In a persistent store a `LogMarker` precedes
     /// them.
     private mutating func allocateBatch(of size: Int, _ admission: WriteAdmission) -> RecordAddress?
     {
         guard segmentLog != nil else { return segments.append(size) }
         let mayUseReserve = mayUseLogReserve(admission)
-        return BatchHeader.record(forBatchOf: size).withSource { header in
+        return LogMarker.batch(size: size).record.withSource { header in
             guard let address = segments.append(header.size + size, mayUseReserve: mayUseReserve)
             else { return nil }
             RecordWriter.write(header, at: segments.bases.pointer(address))
@@ -84,7 +84,7 @@ extension RecordStore {
 }
 
 extension Record {
-    fileprivate func withSource<Result>(_ body: (RecordWriter.Source) -> Result) -> Result {
+    func withSource<Result>(_ body: (RecordWriter.Source) -> Result) -> Result {
         let partition = Partition(of: key)
         return key.bytes.withUnsafeBytes { key in
             value.withUnsafeBytes { value in

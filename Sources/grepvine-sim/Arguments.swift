@@ -11,6 +11,7 @@ struct Arguments: Sendable {
     static let usage = """
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
                             [--revision N] [--topology-changes] [--followers] [--spans]
+                            [--power-failures]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
         """
@@ -24,6 +25,8 @@ struct Arguments: Sendable {
     private(set) var requiresTopologyChanges = false
     /// Whether to skip the seeds whose plans have no followers.
     private(set) var requiresFollowers = false
+    /// Whether to skip the seeds in which no power failure loses unsynced writes.
+    private(set) var requiresPowerFailures = false
     private(set) var recordsSpans = false
     private(set) var isVerbose = false
     private(set) var isHelp = false
@@ -38,6 +41,7 @@ struct Arguments: Sendable {
             case "--revision": revision = try Self.revision(Self.value(of: argument, &arguments))
             case "--topology-changes": requiresTopologyChanges = true
             case "--followers": requiresFollowers = true
+            case "--power-failures": requiresPowerFailures = true
             case "--spans": recordsSpans = true
             case "--verbose", "-v": isVerbose = true
             case "--help", "-h": isHelp = true
@@ -51,6 +55,7 @@ struct Arguments: Sendable {
         let plan = SimulationPlan(seed: seed, revision: revision)
         return (plan.topologyScript != nil || !requiresTopologyChanges)
             && (plan.hasFollowers || !requiresFollowers)
+            && (plan.losesUnsyncedWrites || !requiresPowerFailures)
     }
 
     static func value(
@@ -122,6 +127,7 @@ struct Arguments: Sendable {
               --revision N        derive plans from seeds as this older revision did
               --topology-changes  run only the seeds in which the topology changes
               --followers         run only the seeds in which clients follow changes
+              --power-failures    run only the seeds that lose unsynced writes
               --spans             trace all requests, and check the spans
               --verbose           print the trace of every run
 

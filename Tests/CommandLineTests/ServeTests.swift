@@ -20,7 +20,7 @@ struct ServeTests {
             "0", "--advertise", "h", "--resp-mode", "cluster", "--zone", "z", "--host-label",
             "rack",
             "--cluster", "c", "--seeds", "a:1,b:2", "--expect", "4", "--replicas", "5",
-            "--replace", "lost", "--initial-members", "x,y", "--join-id", "pod",
+            "--recover", "--replace", "lost", "--initial-members", "x,y", "--join-id", "pod",
             "--read-consistency", "one", "--write-consistency", "all", "--gossip-preset", "wan",
             "--gossip-encryption", "prefer", "--gossip-key", Self.key, "--gossip-key-file", "keys",
             "--data", "/d", "--fsync", "always", "--max-memory", "2g", "--max-value-size", "1k",
@@ -63,7 +63,7 @@ struct ServeTests {
         #expect(server.httpPort == nil)
         #expect(server.advertisedHost == "h")
         #expect(server.dataDirectory == "/d")
-        #expect(server.fsync == .always)
+        #expect(server.fsync == .always && server.node.startsInRecovery)
         #expect(server.maxConnections == 9)
         #expect(!server.node.rebalance.autoJoin)
         #expect(server.node.rebalance.autoRemoveAfter == .seconds(600))

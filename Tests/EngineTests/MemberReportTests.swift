@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineGossip
 import GrepvineStorage
 import GrepvineTransport
 import Testing
@@ -94,6 +95,29 @@ struct MemberSettingsTests {
         #expect(limits == [8 << 20, 8 << 20, 8 << 20])
         #expect(
             Self.problems(cluster) == [nil, "--max-value-size is 100 bytes, unlike on n1, n3", nil])
+    }
+
+    @Test("a new boot at another address cannot connect while the member is connected (S1)")
+    func duplicateHello() {
+        let (test, peer) = (TestNode(), NodeID(high: 2, low: 1))
+        func isAccepted(boot: UInt64, at host: String) -> Bool {
+            var hello = HandshakeHello(
+                role: .node, cluster: "grepvine", node: peer, bootEpoch: boot, name: "n2")
+            hello.address = Address(host: host, port: 1)
+            return (try? test.node.handleHello(hello, from: "test").get()) != nil
+        }
+        let first = MembershipUpdate(
+            id: peer, name: "n2", address: Address(host: "a", port: 1),
+            state: MemberState(bootEpoch: 1, incarnation: 0, liveness: .alive))
+        test.node.context.gossip.restoreMembers([first], now: test.now.instant)
+        test.node.context.updatePeers()
+        test.node.handle(.linkUp(peer, protocolVersion: 8), at: test.now)
+        #expect(!isAccepted(boot: 3, at: "b"))
+        #expect(isAccepted(boot: 2, at: "a"))
+        test.node.handle(.linkDown(peer), at: test.now)
+        #expect(isAccepted(boot: 3, at: "b"))
+        let followed = test.node.gossip.member(peer)?.address.host
+        #expect(followed == "b")
     }
 
     @Test("a node is unhealthy while a second cluster of the same name calls it (P5)")

@@ -119,6 +119,48 @@ struct RestartTests {
     }
 
     @Test(
+        "members that are connected to a node ignore its duplicates, however often they start (S1)",
+        arguments: [[0], [1], [2, 1, 0]])
+    func ignoredDuplicate(seeds: [Int]) {
+        var network = TestNetwork(seed: 3)
+        network.form(3)
+        network.connectStreams()
+        for bootEpoch in 2...8 as ClosedRange<UInt64> {
+            network.clearEvents()
+            network.start(3, seeds: seeds, bootEpoch: bootEpoch, identity: 1)
+            network.runRaisingEpochs([1, 3], for: .seconds(3))
+            #expect(network.isDisplaced(3))
+            #expect(network.nodes[1]?.identity.bootEpoch == 1)
+            #expect(network.eventKinds(about: 1, at: 0) + network.eventKinds(about: 1, at: 2) == [])
+        }
+    }
+
+    @Test("a node wins back the members that have followed its duplicate", arguments: 0..<10)
+    func followedDuplicate(_ seed: Int) {
+        var network = TestNetwork(seed: UInt64(seed))
+        network.form(3)
+        network.run(for: .seconds(15))
+        network.start(3, seeds: [0], bootEpoch: 2, identity: 1)
+        network.runRaisingEpochs([1, 3], for: .seconds(5))
+        #expect(network.isDisplaced(3))
+        #expect(network.nodes[0]?.member(TestNetwork.id(1))?.address == TestNetwork.address(1))
+    }
+
+    @Test("a node that restarts at another address is accepted although its old stream is open")
+    func movedWithOpenStream() {
+        var network = TestNetwork(seed: 3)
+        network.form(3)
+        network.connectStreams()
+        network.crash(1)
+        network.hasStreams = false
+        network.start(3, seeds: [0], bootEpoch: 2, identity: 1)
+        let accepted = network.run(until: .seconds(15)) {
+            $0.nodes[2]?.member(TestNetwork.id(1))?.address == TestNetwork.address(3)
+        }
+        #expect(accepted != nil)
+    }
+
+    @Test(
         "a node that was replaced during a network partition yields to its replacement",
         arguments: 0..<20)
     func replacedWhileCutOff(_ seed: Int) {

@@ -42,7 +42,10 @@ extension GossipFilter {
                 .malformed, "malformed encrypted datagram from \(address)", from: address, &context)
             return nil
         }
-        guard let rejection = admit(datagram, decrypted.nonce, maxBootEpoch: context.maxBootEpoch)
+        // A duplicate's epoch would make the datagrams of the real member look like a previous boot.
+        let limit =
+            context.gossip.connectedBootEpoch(of: datagram.sender.id) ?? context.maxBootEpoch
+        guard let rejection = admit(datagram, decrypted.nonce, maxBootEpoch: limit)
         else { return datagram }
         let problem = rejection == .replayed ? "is a replay" : "predates that node's restart"
         let detail =

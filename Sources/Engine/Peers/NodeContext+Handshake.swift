@@ -7,10 +7,12 @@ package import GrepvineTransport
 extension NodeContext {
     /// The first message that this node sends on a connection to a peer.
     package func hello() -> HandshakeHello {
-        HandshakeHello(
+        var hello = HandshakeHello(
             protocols: peerProtocols, role: .node, cluster: configuration.cluster,
             clusterID: topology?.clusterID, node: id,
             bootEpoch: bootEpoch, name: configuration.name)
+        if topology?.isVersion7 != true { hello.address = configuration.address }
+        return hello
     }
 
     /// The versions that a peer may use. Version 7 is excluded once it cannot express the topology.
@@ -108,6 +110,15 @@ extension NodeContext {
                         + " epoch, at"
                         + " \(peers[peer]?.address.description ?? "an unknown address")"))
         }
+        if let peer = hello.sender, let address = hello.address,
+            gossip.isDuplicate(peer, at: address)
+        {
+            return HandshakeRejection(
+                Failure(
+                    .badRequest,
+                    "handshake rejected: node \(hello.name) has the same id as the connected member"
+                        + " at \(peers[peer.id]?.address.description ?? "another address")"))
+        }
         guard hello.node == id else { return nil }
         let reason =
             hello.bootEpoch == bootEpoch
@@ -122,6 +133,11 @@ extension NodeContext {
     package mutating func handshakeRejected(by peer: NodeID, _ failure: Failure) {
         warn(of: PeerWarningKey(peer: peer, name: "rejected-by-peer"), failure.message)
     }
+}
+
+extension HandshakeHello {
+    /// The node that sent the hello; nil for a client.
+    var sender: MemberIdentity? { node.map { MemberIdentity(id: $0, bootEpoch: bootEpoch) } }
 }
 
 /// Wraps a handshake rejection as an `Error`, for use in a `Result`.

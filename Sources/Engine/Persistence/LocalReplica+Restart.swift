@@ -31,3 +31,20 @@ extension LocalReplica {
         return partitions.waitsForTime
     }
 }
+
+extension NodeContext {
+    /// Treats the data directory as an old copy, which may lack acknowledged writes and votes on the
+    /// topology (rule D2). A snapshot of a running node also lacks its unsynced records.
+    mutating func distrust(_ log: inout PersistedLogContents?, in topology: Topology) {
+        (votes, topologyVerifiedAt) = (nil, nil)
+        log?.isIntact = false
+        if log?.checkpoint?.wasCleanShutdown == false { log?.mayLackUnsyncedRecords = true }
+        let hint =
+            topology.maxOwnersPerPartition > 1
+            ? "the node recovers from the other replicas before it counts towards quorums; remove"
+                + " --recover once it is ready, or every restart will do so"
+            : "--recover has no other replica to recover from; the node serves the records in its"
+                + " data directory"
+        self.log(.warning, "recovery-requested", ["hint": .text(hint)])
+    }
+}

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 
 /// Replica state that must survive a restart but is not a key's record. Each metadata record is
 /// appended to the write-ahead log when it takes effect, and every checkpoint contains the ones
@@ -16,6 +17,10 @@ enum MetadataRecord: Hashable {
     case clock(HybridTimestamp)
     /// The latest progress marker of this node or of another member (rule D2).
     case progress(ProgressMarker, of: NodeID)
+    /// Where the log ended. Only in checkpoints.
+    case logEnd(LogPosition)
+    /// One of the `WithheldRoots`. Only in checkpoints.
+    case withheldRoot(Record)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.
     var encoded: [UInt8] {
@@ -41,6 +46,12 @@ enum MetadataRecord: Hashable {
         case .progress(let marker, let member):
             bytes.write(6 as UInt8)
             bytes.write(marker, of: member)
+        case .logEnd(let position):
+            bytes.write(7 as UInt8)
+            position.encode(into: &bytes)
+        case .withheldRoot(let root):
+            bytes.write(8 as UInt8)
+            bytes.write(raw: root.encoded())
         case .evictions: bytes.write(4 as UInt8)
         case .clock(let clock):
             bytes.write(5 as UInt8)
@@ -85,6 +96,15 @@ enum MetadataRecord: Hashable {
                 return nil
             }
             self = .progress(marker, of: member)
+        case 7:
+            guard let position = LogPosition(from: &reader) else { return nil }
+            self = .logEnd(position)
+        case 8:
+            let root = Array(bytes.dropFirst()).withUnsafeBytes {
+                RecordView.validated($0, checkingCRC: false)?.record
+            }
+            guard let root else { return nil }
+            self = .withheldRoot(root)
         default: return nil
         }
     }

@@ -17,6 +17,10 @@ struct PersistenceState {
     /// drop of its records). It shows which of them a checkpoint covers.
     private var metadataSequence: UInt64 = 0
     private var hasLoggedEvictions = false
+    var withheldRoots = WithheldRoots()
+    /// Whether a purge horizon has changed since the last checkpoint. After a power failure only the
+    /// checkpoint's horizons count, and a replica whose horizon is behind must drop its old records.
+    private var hasNewHorizons = false
     /// Partitions whose records were dropped since the last checkpoint, with `metadataSequence` at
     /// the time. Their new purge horizons are not logged until the next checkpoint, because until
     /// then a restart would load the dropped records again.
@@ -136,6 +140,10 @@ extension PersistenceState {
         case .progress(let marker, let member):
             let isOwn = member == context.id
             context.progress.restore(marker, of: member, isOwn: isOwn)
+        case .logEnd: break
+        case .withheldRoot(let root):
+            withheldRoots.insert(root)
+            context.clock.advance(root.version.clock)
         case .evictions:
             hasLoggedEvictions = true
             store.raiseEvictionFloors(upTo: latest)
@@ -169,6 +177,7 @@ extension PersistenceState {
             // horizon is logged, it may have to copy the partition from the other owners again.
             guard append(.horizon(horizons.entry(of: partition)), to: &store) else { return }
             horizons.markPersisted(partition)
+            hasNewHorizons = true
         }
     }
 
@@ -222,7 +231,9 @@ extension PersistenceState {
     }
 
     /// Whether the checkpoint on disk is out of date.
-    func wantsCheckpoint(isComplete: Bool) -> Bool { !resets.isEmpty || wasComplete != isComplete }
+    func wantsCheckpoint(isComplete: Bool) -> Bool {
+        !resets.isEmpty || hasNewHorizons || wasComplete != isComplete
+    }
 
     /// Whether a checkpoint is urgent: a FLUSHALL or a move waits for one, or the one on disk
     /// wrongly states whether the replica has every write that it acknowledged.
@@ -237,12 +248,13 @@ extension PersistenceState {
         var records = horizons.entries.map { MetadataRecord.horizon($0) }
         records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
         if hasLoggedEvictions { records.append(.evictions) }
-        records.append(.clock(context.clock.latest))
+        records += [.clock(context.clock.latest), .logEnd(store.logEnd)]
+        records += withheldRoots.all.map { .withheldRoot($0) }
         records.append(.progress(context.progress.own, of: context.id))
         records += context.progress.peers.sorted { $0.key < $1.key }
             .map { .progress($0.value, of: $0.key) }
         loggedClock = context.clock.latest
-        (checkpointSequence, wasComplete) = (metadataSequence, isComplete)
+        (checkpointSequence, wasComplete, hasNewHorizons) = (metadataSequence, isComplete, false)
         return Checkpoint(
             owner: context.id, isComplete: isComplete, metadataRecords: records.map(\.encoded),
             metadataSequence: metadataSequence,

@@ -171,6 +171,7 @@ extension ReplicaRecovery {
                 }
             }
         }
+        replica.settleWithheldRoots(context)
         resume(&context, replica)
         advanceMoves(&context, &replica)
     }
@@ -372,6 +373,7 @@ extension ReplicaRecovery {
         if pull.startedAt >= earliestStart {
             replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
+            replica.settleWithheldRoots(context)
             replica.partitions.recoveryWritesDeadline =
                 context.now.instant + context.timeouts.operation
         } else if context.now.instant >= earliestStart {

@@ -376,6 +376,19 @@ extension LocalReplica {
         if !persisted.segments.isEmpty { partitions.waitForTime() }
     }
 
+    /// Stores or drops the withheld roots of the partitions that have recovered. It must be called
+    /// before such a partition answers a request.
+    mutating func settleWithheldRoots(_ context: borrowing NodeContext) {
+        let roots = persistence.withheldRoots.take(unlessRecoveringIn: partitions)
+        var complete: Set<Key> = []
+        for root in roots where hasChunks(of: root) { complete.insert(root.key) }
+        for root in roots where admits(withheld: root, complete: complete, context) {
+            _ = store.merge(batch: [root], admission: .repair)
+        }
+    }
+
+    mutating func recordSync(upTo position: LogPosition) { store.recordSync(upTo: position) }
+
     /// Passes on the bytes that were appended to the log since the last call.
     mutating func drainLog(_ body: (UInt64, Int, UnsafeRawBufferPointer) -> Void) {
         persistence.appendChanges(of: &horizons, to: &store)

@@ -24,6 +24,9 @@ extension Membership {
             return
         }
         let known = table.peers[index].state
+        let boot = MemberIdentity(id: update.id, bootEpoch: update.state.bootEpoch)
+        // If another member follows the new process, all must, so that they agree.
+        if origin.id == update.id, isDuplicate(boot, at: update.address) { return }
         guard !update.state.isImplausible(after: known) else {
             rejectImplausible(update, from: origin, into: &effects)
             return
@@ -179,7 +182,12 @@ extension Membership {
             disseminate(id, .metadata)
             return
         }
-        guard update.address == localMember.address || !update.state.liveness.isLive else { return }
+        guard update.address == localMember.address || !update.state.liveness.isLive else {
+            if update.state.bootEpoch <= maxBootEpoch {
+                listedBootEpoch = max(listedBootEpoch, update.state.bootEpoch)
+            }
+            return supersedeDuplicate(into: &effects)
+        }
         guard update.state.bootEpoch <= maxBootEpoch,
             !update.state.isImplausible(after: mine)
         else {

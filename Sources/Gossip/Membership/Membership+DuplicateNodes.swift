@@ -1,10 +1,11 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// Detection of two processes that use the same node id (rule S1).
 ///
 /// A starting node pings the address at which peers list its id. A reply echoes the random nonce
 /// and so proves that a duplicate is running, and the newcomer stops. Without a reply, the entry
-/// belongs to a previous boot. Both processes log a conflict.
+/// belongs to a previous boot. Both processes log a conflict. The other members ignore the newcomer
+/// while they are connected to the first process, which therefore continues undisturbed.
 ///
 /// An established node may be replaced while it is unreachable or paused. When it returns, it pings
 /// its replacement in the same way and stops if the replacement replies.
@@ -69,7 +70,7 @@ extension Membership {
             effects.append(.rejected(.duplicateID(id, address: origin.address)))
             let reply = duplicateNodeReply(nonce, now: now)
             sendBody(bareBody(reply), reply, to: origin.address, limit: origin.size, into: &effects)
-            supersedeDuplicate(of: datagram.sender.bootEpoch, into: &effects)
+            refuse(datagram.sender.bootEpoch, into: &effects)
         case .duplicateNode(let nonce, let isEstablished, let theirFirstBootEpoch):
             guard lastChallenge?.nonce == nonce || pulls.take(nonce) != nil else { return }
             (lastChallenge, replacement) = (nil, nil)
@@ -85,7 +86,7 @@ extension Membership {
             if mustYield {
                 effects.append(.displaced(by: origin.address))
             } else if !isEstablished {
-                supersedeDuplicate(of: theirs, into: &effects)
+                refuse(theirs, into: &effects)
             }
             return
         default: break
@@ -120,11 +121,54 @@ extension Membership {
         effects.append(.bootEpochBehind(known: replacement.bootEpoch))
     }
 
-    /// Requests a boot epoch above that of a duplicate process. Peers may have taken the duplicate
-    /// for a restart of this node and switched to its address; only a higher boot epoch switches
-    /// them back.
-    private func supersedeDuplicate(of bootEpoch: UInt64, into effects: inout [GossipEffect]) {
-        guard bootEpoch > localMember.state.bootEpoch, bootEpoch <= maxBootEpoch else { return }
-        effects.append(.bootEpochBehind(known: bootEpoch))
+    private mutating func refuse(_ bootEpoch: UInt64, into effects: inout [GossipEffect]) {
+        guard bootEpoch <= maxBootEpoch else { return }
+        refusedBootEpoch = max(refusedBootEpoch, bootEpoch)
+        supersedeDuplicate(into: &effects)
+    }
+
+    /// Requests a boot epoch above that of a refused duplicate, if a peer has taken the duplicate
+    /// for a restart of this node. Only a higher boot epoch switches that peer back. The duplicate
+    /// may have answered it in this node's name, so the caller recovers as after a loss of data.
+    func supersedeDuplicate(into effects: inout [GossipEffect]) {
+        guard listedBootEpoch > localMember.state.bootEpoch, listedBootEpoch <= refusedBootEpoch
+        else { return }
+        effects.append(.bootEpochBehind(known: refusedBootEpoch))
+    }
+}
+
+/// The other members' side.
+extension Membership {
+    /// Returns the boot epoch of a member that is alive and has an open stream; otherwise nil.
+    package func connectedBootEpoch(of id: NodeID) -> UInt64? {
+        guard links.contains(id), let state = table[id]?.state, state.liveness == .alive,
+            state.bootEpoch > 0
+        else { return nil }
+        return state.bootEpoch
+    }
+
+    /// Whether a process claims the id of a member that is still connected at another address. If
+    /// that member has in fact stopped, the claim succeeds once it is disconnected or suspected.
+    package func isDuplicate(_ process: MemberIdentity, at address: Address) -> Bool {
+        guard let known = connectedBootEpoch(of: process.id) else { return false }
+        return process.bootEpoch > known && table[process.id]?.address != address
+    }
+
+    /// Reports that the caller has accepted a connection from a member. If it is from a new boot at
+    /// another address, this node follows that boot and tells the others.
+    package mutating func connected(
+        by process: MemberIdentity, at address: Address, now: Instant,
+        into effects: inout [GossipEffect]
+    ) {
+        guard hasStarted, let known = table[process.id], known.address != address,
+            known.state.bootEpoch < process.bootEpoch,
+            address.host.utf8.count <= GossipLimit.maxHostLength
+        else { return }
+        let update = MembershipUpdate(
+            id: process.id, name: known.name, address: address,
+            state: MemberState(bootEpoch: process.bootEpoch, incarnation: 0, liveness: .alive))
+        let origin = PacketOrigin(id: process.id, address: address, size: 0)
+        apply(update, from: origin, isFromSync: false, now: now, into: &effects)
+        schedule(now: now)
     }
 }

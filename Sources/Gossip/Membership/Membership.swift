@@ -51,6 +51,10 @@ package struct Membership: Sendable {
     /// A process at another address that peers list under this node's id with a higher boot epoch,
     /// and the deadline by which it must reply to a ping to prove that it is running.
     var replacement: (bootEpoch: UInt64, due: Instant)?
+    /// The highest boot epoch of a duplicate that has contacted this node and does not replace it.
+    var refusedBootEpoch: UInt64 = 0
+    /// The highest boot epoch under which a peer has listed this node's id at another address.
+    var listedBootEpoch: UInt64 = 0
     /// The highest plausible boot epoch; updates above it are rejected. Boot epochs are start
     /// times, so the caller advances this limit with its own clock.
     package var maxBootEpoch = GossipLimit.maxCounter / 2

@@ -93,7 +93,8 @@ extension WriteAheadLog {
                     ]))
         }
         let isIntact = checkpoint?.isIntact(currentBootID: Self.machineBootID) ?? false
-        let hasRebooted = checkpoint?.machineBootID != Self.machineBootID
+        let hasRebooted =
+            Self.machineBootID.isEmpty || checkpoint?.machineBootID != Self.machineBootID
         return PersistedLogContents(
             segments: segments, checkpoint: checkpoint,
             isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated,

@@ -45,6 +45,11 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     /// that offset is a third faster, because no file system metadata changes.
     private var zeroFilledEnd: [UInt64: Int] = [:]
     private static let zeroes = [UInt8](repeating: 0, count: 1 << 20)
+    /// Where the log ended after the last write, and when the last sync began.
+    private var writtenEnd: LogPosition?
+    private var syncingEnd: LogPosition?
+    /// The end of the last completed sync, until the next write has passed it to the node.
+    private var syncedEnd: LogPosition?
     private var bytesWritten: UInt64 = 0
     private var syncs = LatencyHistogram()
     /// Exponentially weighted moving average of the fsync latency (weight 1/2).
@@ -222,6 +227,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     /// Writes newly appended records to their files. An error is fatal: the pending replies must
     /// not be sent.
     func write(_ node: inout Node) throws(DataDirectoryError) {
+        if let position = syncedEnd.take() { node.recordSync(upTo: position) }
         var failed: DataDirectoryError?
         node.drainLog { serial, offset, bytes in
             guard failed == nil, let descriptor = descriptors[serial] else { return }
@@ -236,6 +242,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             }
         }
         if let failed { throw failed }
+        writtenEnd = node.store.logEnd
     }
 
     /// Writes up to 1 MiB of zeroes after offset `end` of a log file. Later records overwrite them,
@@ -254,7 +261,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     /// Returns the descriptors that need an fsync. The caller becomes responsible for syncing them.
     func takeUnsyncedFiles() -> [Int32] {
         defer {
-            (unsynced, hasNewFiles) = ([], false)
+            (unsynced, hasNewFiles, syncingEnd) = ([], false, writtenEnd)
             pendingClose += sealed.compactMap { descriptors.removeValue(forKey: $0) }
             sealed = []
         }
@@ -282,6 +289,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     func recordSync(_ time: Duration) {
+        syncedEnd = syncingEnd
         syncs.record(time)
         averageSyncTime = (averageSyncTime + time) / 2
     }

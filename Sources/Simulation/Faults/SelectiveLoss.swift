@@ -47,7 +47,9 @@ extension Simulator {
     }
 
     func isLostSelectively(_ frame: [UInt8], from source: Int, to target: Int) -> Bool {
-        guard !selectiveLosses.isEmpty, areFaultsEnabled else { return false }
+        guard !selectiveLosses.isEmpty,
+            areFaultsEnabled || machines[target].wal?.defersSyncs == true
+        else { return false }
         return frame.withUnsafeBytes { bytes in
             guard case .frame(let header, _, _) = FrameDecoder().decode(bytes),
                 let kind = PeerMessageKind(rawValue: header.kind)

@@ -91,6 +91,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var fullMemory: Int?
     /// Whether some syncs fail. Only runs that sync every write have this fault.
     package private(set) var hasFailedSyncs = false
+    /// Whether the run ends with power failures of all nodes that lose acknowledged writes.
+    package private(set) var losesUnsyncedWrites = false
     /// Whether nodes use the fast path, as they do in four runs in five.
     package private(set) var allowsFastPath = true
     /// Whether Redis clients change the expiry of collections at level ONE, beside the writers.
@@ -156,7 +158,9 @@ package struct SimulationPlan: Sendable {
         hasTransactionBursts = revision >= 6 && hasLedger
         if revision >= 7 { applyRevision7(seed: seed) }
         if revision >= 8 { applyRevision8(seed: seed) }
-        if revision >= 9 { addRemovals(seed: seed) }
+        guard revision >= 9 else { return }
+        addRemovals(seed: seed)
+        addUnsyncedLoss(seed: seed)
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -174,6 +178,12 @@ package struct SimulationPlan: Sendable {
         // Other faults could keep a member away for so long that it is rightly removed.
         faultSchedules.removeAll { ![.lossy, .slow, .reset].contains($0.fault) }
         faultPhaseDuration += TopologyScript.autoRemoveAfter * 4
+    }
+
+    /// Adds power failures that lose acknowledged writes, unless eviction could explain a loss.
+    private mutating func addUnsyncedLoss(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 16 << 56)
+        losesUnsyncedWrites = isPersistent && evictingMemory == nil && random.oneIn(2)
     }
 
     /// Adds followers.

@@ -16,11 +16,18 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     private var files: [UInt64: File] = [:]
     private var checkpoint: Checkpoint?
     /// Whether every write is synced before output is sent, as with `--fsync always`.
-    let isSynced: Bool
+    var isSynced: Bool
+    /// Whether the disk syncs only when it is told to, as with `--fsync off`.
+    var defersSyncs = false
     /// Whether the sync of the next write fails.
     var failsNextSync = false
     /// The machine's boot ID, which changes after each power failure.
     private var machineBootID: [UInt8] = [1]
+    /// Whether a sync has failed or the power has been lost since the last checkpoint.
+    private var mayLackUnsyncedRecords = false
+    /// Where the log ended after the last write, and at a sync that the node has not been told of.
+    private var writtenEnd: LogPosition?
+    private var syncedEnd: LogPosition?
 
     /// Bytes per sector. Unsynced sectors reach the disk in any order.
     private static let sectorSize = 512
@@ -59,12 +66,15 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
         failsNextSync = false
         append(&node)
         if writesCheckpoint { replaceCheckpoint(of: &node, leavesFiles: false) }
+        mayLackUnsyncedRecords = true
         for (serial, file) in files {
             files[serial]?.bytes.removeLast(file.bytes.count - file.synced)
         }
     }
 
     private func append(_ node: inout Node) {
+        if let position = syncedEnd.take() { node.recordSync(upTo: position) }
+        defer { writtenEnd = node.store.logEnd }
         node.drainLog { serial, offset, bytes in
             precondition(files[serial]?.bytes.count == offset, "a gap in file \(serial)")
             files[serial]?.bytes += bytes
@@ -72,6 +82,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     func sync() {
+        syncedEnd = writtenEnd
         files = files.mapValues { file in
             var file = file
             file.synced = file.bytes.count
@@ -92,7 +103,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
         var (newCheckpoint, freed) = node.makeCheckpoint()
         newCheckpoint.wasSynced = isSynced
         newCheckpoint.machineBootID = machineBootID
-        checkpoint = newCheckpoint
+        (checkpoint, mayLackUnsyncedRecords) = (newCheckpoint, false)
         if !leavesFiles { for serial in freed { files[serial] = nil } }
         node.checkpointWasWritten(newCheckpoint.metadataSequence)
     }
@@ -100,6 +111,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     /// Simulates a power failure by zeroing a random half of the unsynced sectors.
     func losePower(_ random: inout SeededGenerator) {
         machineBootID[0] &+= 1
+        mayLackUnsyncedRecords = true
         for serial in files.keys.sorted() {
             guard var file = files[serial] else { continue }
             for start in stride(from: file.synced, to: file.bytes.count, by: Self.sectorSize) {
@@ -113,6 +125,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
 
     /// Returns the persisted state that a restarting node loads.
     func read() -> PersistedLogContents? {
+        (writtenEnd, syncedEnd) = (nil, nil)
         guard let checkpoint else { return nil }
         files = files.filter { !checkpoint.isObsolete($0.key) && !$0.value.bytes.isEmpty }
         let segments = files.sorted { $0.key < $1.key }.map { serial, file in
@@ -124,6 +137,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
         }
         return PersistedLogContents(
             segments: segments, checkpoint: checkpoint,
-            isIntact: checkpoint.isIntact(currentBootID: machineBootID))
+            isIntact: checkpoint.isIntact(currentBootID: machineBootID),
+            mayLackUnsyncedRecords: mayLackUnsyncedRecords)
     }
 }

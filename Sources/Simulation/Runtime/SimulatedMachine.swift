@@ -11,7 +11,7 @@ final class SimulatedMachine {
     var configuration: NodeConfiguration
     /// The node ID to use without persisted state. It is the same after every restart (rule S1).
     let id: NodeID
-    let hasDisk: Bool
+    var hasDisk: Bool
     var persistedState: PersistedNodeState?
     /// The disk with the node's write-ahead log; nil if records are kept only in memory.
     var wal: SimulatedDisk?

@@ -43,6 +43,7 @@ extension Simulator {
         }
         if machine.configuration.plantedBug != .repliesBeforePersist { wal.write(&process.node) }
         if process.node.needsCheckpoint { writeCheckpoint(of: machine, leavesFiles: false) }
+        guard !wal.defersSyncs else { return true }
         // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as a
         // crash would.
         switch Int.random(in: 0..<100, using: &random) {

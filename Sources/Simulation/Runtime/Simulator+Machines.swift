@@ -97,7 +97,7 @@ extension Simulator {
 
     /// Crashes all machines at once and restarts each after a random delay. Unsynced data is
     /// destroyed only in runs that simulate `--fsync always`; in other runs that would lose
-    /// acknowledged writes on all replicas.
+    /// acknowledged writes on all replicas, which only `checkPowerFailures` allows for.
     func blackout() {
         guard areFaultsEnabled,
             machinesInService.allSatisfy({ $0.process?.node.topology != nil })

@@ -21,7 +21,7 @@ struct RedisCollection {
     var lastKey: String { keys[keys.count - 1] }
 
     /// Returns the text of an element. A dozen of them make a collection chunked.
-    private static func text(of element: Int) -> String { "#\(element) of the collection" }
+    static func text(of element: Int) -> String { "#\(element) of the collection" }
 
     /// Returns the number of an element, or nil if the text is something else, such as a stream ID.
     static func element(_ text: [UInt8]) -> Int? {

@@ -12,6 +12,8 @@ final class SimulatedRedisClient {
     var pipelineCount = 0
     /// Whether an operation of the latest pipeline got an error or no reply.
     var hasFailed = false
+    /// The reply to the last command of the latest operation.
+    var lastReply = RESPValue.null
 
     init(number: Int) { self.number = number }
 }
@@ -91,7 +93,7 @@ extension Simulator {
         }
         log { "r\(client.number) \(operation.name) ← \(Self.summary(reply))" }
         client.pipeline.removeFirst()
-        client.replyCount = 0
+        (client.replyCount, client.lastReply) = (0, reply)
         client.hasFailed = client.hasFailed || reply.isError
         if let violation = redis.record(reply, to: operation) {
             violations.append("redis: \(violation)")
@@ -169,7 +171,7 @@ extension Simulator {
 
     /// Sends a pipeline once a second until all of its operations succeed. The attempts outlast the
     /// ten seconds for which nodes reject writes after most clocks have been corrected.
-    private func perform(_ goal: String, _ pipeline: () -> [RedisOperation]) {
+    func perform(_ goal: String, _ pipeline: () -> [RedisOperation]) {
         for _ in 0..<20 {
             send(pipeline(), of: finalClient)
             while !finalClient.pipeline.isEmpty { run(until: now + Self.second / 100) }

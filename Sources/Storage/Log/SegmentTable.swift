@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// The segments of a store, indexed by number. Allocates record space, tracks dead records, frees
 /// segments and accounts for their memory.
 ///
@@ -42,6 +44,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// Whether a segment was taken from the log's reserve, which has not been refilled since.
     private var isUsingReserve = false
     private var unpersisted = UnpersistedRanges()
+    /// The position in the last `LogMarker.synced`.
+    private var markedSync: LogPosition?
     /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
@@ -85,17 +89,27 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             guard segmentLog?.refillReserve() ?? true else { return nil }
             isUsingReserve = false
         }
-        if size > maxSharedRecordSize {
-            let segment = MemorySegment(bytes: newSegmentSize(for: size))
-            guard let number = add(segment, queue, mayUseReserve) else { return nil }
-            defer { unpersisted.splitOpenSegments(states) }
-            return allocate(size, from: number)
-        }
+        if size > maxSharedRecordSize { return appendLarge(size, to: queue, mayUseReserve) }
         let number = open[queue.rawValue]
         if number != 0, states[number].tail + size <= states[number].capacity {
             return allocate(size, from: number)
         }
         guard let number = openNext(for: size, queue, mayUseReserve) else { return nil }
+        return allocate(size, from: number)
+    }
+
+    /// Allocates a dedicated segment. A marker among the new records gives its place in the log.
+    private mutating func appendLarge(_ size: Int, to queue: SegmentCategory, _ mayUseReserve: Bool)
+        -> RecordAddress?
+    {
+        let needsMarker = isPersistent && queue == .new
+        if needsMarker, !hasRoom(forMarkerOf: LogMarker.linkSize) {
+            guard openNext(for: LogMarker.linkSize, .new, mayUseReserve) != nil else { return nil }
+        }
+        let segment = MemorySegment(bytes: newSegmentSize(for: size))
+        guard let number = add(segment, queue, mayUseReserve) else { return nil }
+        if needsMarker { append(.includes(.init(serial: states[number].serial, length: size))) }
+        defer { unpersisted.splitOpenSegments(states) }
         return allocate(size, from: number)
     }
 
@@ -239,16 +253,19 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private mutating func openNext(for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool)
         -> Int?
     {
+        let previous = isPersistent && queue == .new ? extent(ofOpen: .new) : nil
+        let needed = size + (previous == nil ? 0 : LogMarker.linkSize)
         let segment: MemorySegment?
-        if let spare, spare.capacity >= size {
+        if let spare, spare.capacity >= needed {
             segment = spare
             mappedBytes -= spare.footprint
             self.spare = nil
         } else {
-            segment = MemorySegment(bytes: newSegmentSize(for: size), usesHugePages: usesHugePages)
+            let bytes = max(newSegmentSize(for: size), needed + MemorySegment.padding)
+            segment = MemorySegment(bytes: bytes, usesHugePages: usesHugePages)
         }
         // On a nearly full disk, fall back to a small segment.
-        let minSize = max(size + MemorySegment.padding, firstSegmentSize)
+        let minSize = max(needed + MemorySegment.padding, firstSegmentSize)
         guard
             let number = add(segment, queue, false)
                 ?? (isPersistent ? add(MemorySegment(bytes: minSize), queue, mayUseReserve) : nil)
@@ -256,6 +273,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         seal(open[queue.rawValue])
         open[queue.rawValue] = number
         states[number].isOpen = true
+        if let previous { append(.follows(previous)) }
         return number
     }
 
@@ -402,6 +420,44 @@ extension SegmentTable {
 
     /// The serial number that the next segment will get.
     var nextSerial: UInt64 { lastSerial + 1 }
+
+    var logEnd: LogPosition {
+        LogPosition(
+            nextSerial: nextSerial, head: extent(ofOpen: .new), main: extent(ofOpen: .main),
+            unspillable: extent(ofOpen: .unspillable))
+    }
+
+    private func extent(ofOpen queue: SegmentCategory) -> LogPosition.Extent {
+        let number = open[queue.rawValue]
+        return LogPosition.Extent(serial: states[number].serial, length: states[number].tail)
+    }
+
+    /// Marks a sync in the log, at most once per 16 KiB of a file. Without the markers, a restart
+    /// would take a corrupt record anywhere after the last checkpoint for the end of the log.
+    mutating func recordSync(upTo position: LogPosition) {
+        if let markedSync, position.nextSerial == markedSync.nextSerial,
+            position.head.length < markedSync.head.length + 16 << 10
+        {
+            return
+        }
+        guard hasRoom(forMarkerOf: LogMarker.synced(position).record.encodedSize) else { return }
+        markedSync = position
+        append(.synced(position))
+    }
+
+    private func hasRoom(forMarkerOf size: Int) -> Bool {
+        let number = open[SegmentCategory.new.rawValue]
+        return states[number].tail + size <= states[number].capacity
+    }
+
+    /// Writes a marker to the open segment for new records, which must have room for it.
+    private mutating func append(_ marker: LogMarker) {
+        marker.record.withSource { source in
+            let address = allocate(source.size, from: open[SegmentCategory.new.rawValue])
+            RecordWriter.write(source, at: bases.pointer(address))
+            _ = markDead(address, source.size)
+        }
+    }
 
     /// Releases a sealed segment's memory, so that its records are read from disk. The index must
     /// hold only their stubs (in-memory pointers to the copies on disk). Returns false if the

@@ -53,8 +53,12 @@ package struct PersistedSegment: Sendable {
     /// The number of non-zero bytes after the last valid record, left by a torn write. Counted in
     /// units of eight.
     package private(set) var tornBytes = 0
-    /// The byte ranges, from the `BatchHeader` on, of the write batches that lack a record.
+    /// The byte ranges, from their marker on, of the write batches that lack a record.
     private(set) var incompleteBatches: [Range<Int>] = []
+    /// The corrupt ranges, and those that an earlier restart has overwritten with padding.
+    private(set) var holes: [Range<Int>] = []
+    /// The markers that describe the order of the log's files and its syncs.
+    private(set) var markers: [(offset: Int, marker: LogMarker)] = []
 
     /// Scans the entire segment and validates each record's checksum.
     package init(serial: UInt64, segment: MemorySegment, isCold: Bool = false) {
@@ -68,8 +72,11 @@ package struct PersistedSegment: Sendable {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[offset...])
             if let record = RecordView.validated(rest, checkingCRC: true) {
                 if offset > tail { corrupt.append(tail..<offset) }
-                if let size = BatchHeader.batchSize(record) {
-                    batches.append(offset..<offset + record.size + size)
+                switch LogMarker(record) {
+                case nil: break
+                case .batch(let size): batches.append(offset..<offset + record.size + size)
+                case .padding: holes.append(offset..<offset + record.size)
+                case let marker?: markers.append((offset, marker))
                 }
                 offset += record.size
                 (tail, tornBytes) = (offset, 0)
@@ -86,8 +93,9 @@ package struct PersistedSegment: Sendable {
                 { offset += 8 }
             }
         }
-        incompleteBatches = batches.filter { [tail, corrupt] batch in
-            batch.upperBound > tail || corrupt.contains { $0.overlaps(batch) }
+        holes += corrupt
+        incompleteBatches = batches.filter { [tail, holes] batch in
+            batch.upperBound > tail || holes.contains { $0.overlaps(batch) }
         }
     }
 }
@@ -117,7 +125,7 @@ package struct SegmentRestoreResult: Sendable {
     /// Adds a record to the result. Returns false for a metadata record, which belongs to no key.
     fileprivate mutating func add(_ record: RecordView) -> Bool {
         guard record.contentType != .metadataRecord else {
-            // A metadata record with sequence number 0 is only padding.
+            // A metadata record with sequence number 0 is a `LogMarker`.
             if record.clock.rawValue > 0 {
                 metadataRecords.append((record.clock.rawValue, Array(record.value)))
             }
@@ -187,6 +195,14 @@ extension RecordStore {
 
     /// The serial number of the next segment, which is higher than all used so far.
     package var nextSerial: UInt64 { segments.nextSerial }
+
+    /// The position at which the log ends once all appended bytes have been written.
+    package var logEnd: LogPosition { segments.logEnd }
+
+    /// Notes in the log that it has been synced up to a position.
+    package mutating func recordSync(upTo position: LogPosition) {
+        segments.recordSync(upTo: position)
+    }
 
     /// Preallocates the key index for the number of keys about to be restored.
     package mutating func reserve(_ keys: Int) { index.reserve(keys) }

@@ -138,6 +138,10 @@ extension Setting {
             "When writes are flushed to disk: before the reply (always), within 10 ms (batch), or "
                 + "when the operating system decides (off)."),
         Setting(
+            key: "recover", .toggle, to: \.node.startsInRecovery, .storage, for: serveCommands,
+            "Treat the data directory as an old copy, such as a restored snapshot: recover from "
+                + "the other replicas before counting towards any quorum."),
+        Setting(
             key: "grep.index", .choice(["on", "off"]), to: \.node.indexesForGrep, .storage,
             for: nodes,
             "Whether to index data that has stopped changing, to speed up grep. Takes memory of "

@@ -3,7 +3,7 @@ import GrepvineDistCore
 extension HandshakeHello {
     package func encoded() -> [UInt8] {
         var writer = MsgpackWriter()
-        writer.writeArray(count: credentials == nil ? 8 : 9)
+        writer.writeArray(count: address != nil ? 10 : credentials != nil ? 9 : 8)
         writer.write(UInt64(protocols.lowerBound))
         writer.write(UInt64(protocols.upperBound))
         writer.write(UInt64(role.rawValue))
@@ -16,14 +16,17 @@ extension HandshakeHello {
             writer.writeArray(count: 2)
             if let user = credentials.user { writer.write(user) } else { writer.writeNil() }
             writer.write(binary: credentials.secret)
+        } else if address != nil {
+            writer.writeNil()
         }
+        if let address { writer.write(address) }
         return writer.bytes
     }
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
             let count = try reader.readArrayCount()
-            guard count == 8 || count == 9 else { throw .invalid("a hello with 8 or 9 fields") }
+            guard (8...10).contains(count) else { throw .invalid("a hello with 8 to 10 fields") }
             let lowest = try reader.readUInt16()
             let highest = try reader.readUInt16()
             guard lowest <= highest else { throw .invalid("a range of protocol versions") }
@@ -35,10 +38,14 @@ extension HandshakeHello {
                 clusterID: try reader.readOptionalNodeID(),
                 node: try reader.readOptionalNodeID(), bootEpoch: try reader.readUInt(),
                 name: try reader.readString())
-            guard count == 9 else { return hello }
-            try reader.enterArray(2)
-            let user = try reader.readNilIfPresent() ? nil : try reader.readString()
-            hello.credentials = Credentials(user: user, secret: try reader.readBytes())
+            guard count > 8 else { return hello }
+            let isAnonymous = count == 10 ? try reader.readNilIfPresent() : false
+            if !isAnonymous {
+                try reader.enterArray(2)
+                let user = try reader.readNilIfPresent() ? nil : try reader.readString()
+                hello.credentials = Credentials(user: user, secret: try reader.readBytes())
+            }
+            if count == 10 { hello.address = try reader.readAddress() }
             return hello
         }
     }

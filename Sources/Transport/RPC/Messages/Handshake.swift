@@ -53,6 +53,8 @@ package struct HandshakeHello: Hashable, Sendable {
     package var name: String
     /// A client's token or password. A node of protocol version 7 cannot decode a hello with them.
     package var credentials: Credentials?
+    /// The address at which peers reach a node; nil for clients.
+    package var address: Address?
 
     /// Whether the sender claims to be a member, by its role or by naming a node.
     package var claimsMembership: Bool { role == .node || node != nil }

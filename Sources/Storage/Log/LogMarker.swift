@@ -1,0 +1,87 @@
+import GrepvineDistCore
+
+/// A record that describes the log itself, so that a restart can tell what is missing (design
+/// decisions 0061 and 0116). It is a metadata record with version zero, which all other readers of
+/// the log skip.
+enum LogMarker {
+    /// Precedes a write batch whose records have this many bytes.
+    case batch(size: Int)
+    /// Begins a file for new records, and names the end of the previous one.
+    case follows(LogPosition.Extent)
+    /// Stands for a large record or batch, which has a file of its own.
+    case includes(LogPosition.Extent)
+    /// The log has been synced up to this position.
+    case synced(LogPosition)
+    /// Was written over bytes that an earlier restart found invalid.
+    case padding
+
+    /// The size of the records of `follows` and `includes`.
+    static let linkSize = LogMarker.follows(LogPosition.Extent()).record.encodedSize
+
+    /// The marker's record. Its key is `@` and a letter for the kind.
+    var record: Record {
+        var value = ByteWriter(capacity: 56)
+        let kind: Unicode.Scalar
+        switch self {
+        case .batch(let size):
+            kind = "b"
+            value.write(UInt64(size))
+        case .follows(let extent):
+            kind = "f"
+            extent.encode(into: &value)
+        case .includes(let extent):
+            kind = "i"
+            extent.encode(into: &value)
+        case .synced(let position):
+            kind = "s"
+            position.encode(into: &value)
+        case .padding: kind = "n"
+        }
+        return Record(
+            key: Key([UInt8(ascii: "@"), UInt8(ascii: kind)]), version: .zero,
+            contentType: .metadataRecord, value: value.bytes)
+    }
+
+    /// Decodes a marker. Returns nil for any other record.
+    init?(_ record: RecordView) {
+        guard record.contentType == .metadataRecord, record.clock.rawValue == 0 else { return nil }
+        var value = ByteReader(Array(record.value.prefix(56)))
+        let marker: LogMarker? =
+            switch record.key.last.map(Unicode.Scalar.init) {
+            case "b":
+                value.readUInt64().map {
+                    .batch(size: Int(min($0, UInt64(RecordStore.maxBatchSize))))
+                }
+            case "f": LogPosition.Extent(from: &value).map { .follows($0) }
+            case "i": LogPosition.Extent(from: &value).map { .includes($0) }
+            case "s": LogPosition(from: &value).map { .synced($0) }
+            default: .padding
+            }
+        guard let marker else { return nil }
+        self = marker
+    }
+}
+
+extension PersistedSegment {
+    /// Adds the records of incomplete batches to the dead records of the last checkpoint.
+    ///
+    /// A header that the checkpoint lists as dead was synced with its whole batch, which was
+    /// damaged later. The records that the batch replaced may be gone, so the rest of it is kept.
+    func addingIncompleteBatches(to dead: DeadRecordBitmap) -> DeadRecordBitmap {
+        let torn = incompleteBatches.filter { !dead.contains($0.lowerBound) }
+        return torn.isEmpty ? dead : adding(torn, to: dead)
+    }
+
+    /// Adds the records that start within the byte ranges to the dead records.
+    func adding(_ ranges: [Range<Int>], to dead: DeadRecordBitmap) -> DeadRecordBitmap {
+        var result = DeadRecordBitmap()
+        for record in records {
+            let offset = offset(of: record)
+            guard dead.contains(offset) || ranges.contains(where: { $0.contains(offset) }) else {
+                continue
+            }
+            _ = result.insert(offset, capacity: segment.capacity)
+        }
+        return result
+    }
+}

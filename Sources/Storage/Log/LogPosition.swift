@@ -1,0 +1,45 @@
+package import GrepvineDistCore
+
+/// A point in the write-ahead log, as the length that each file had (design decision 0116).
+package struct LogPosition: Hashable, Sendable {
+    /// The first `length` bytes of a file. No file has the serial number 0.
+    struct Extent: Hashable, Sendable {
+        var serial: UInt64 = 0
+        var length = 0
+    }
+
+    /// The serial number of the first file that did not exist yet.
+    var nextSerial: UInt64
+    /// The open file for new records.
+    var head: Extent
+    /// The open files for records that eviction and compaction have moved. All others were sealed.
+    var main: Extent
+    var unspillable: Extent
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.write(nextSerial)
+        for extent in [head, main, unspillable] { extent.encode(into: &writer) }
+    }
+
+    func precedes(_ other: LogPosition) -> Bool {
+        (nextSerial, head.length) < (other.nextSerial, other.head.length)
+    }
+}
+
+extension LogPosition {
+    package init?(from reader: inout ByteReader) {
+        guard let nextSerial = reader.readUInt64(), let head = Extent(from: &reader),
+            let main = Extent(from: &reader), let unspillable = Extent(from: &reader)
+        else { return nil }
+        self.init(nextSerial: nextSerial, head: head, main: main, unspillable: unspillable)
+    }
+}
+
+extension LogPosition.Extent {
+    func encode(into writer: inout ByteWriter) { writer.write(serial, UInt64(length)) }
+
+    init?(from reader: inout ByteReader) {
+        guard let serial = reader.readUInt64(), let length = reader.readUInt64() else { return nil }
+        self.init(serial: serial, length: Int(clamping: length))
+    }
+}
