@@ -164,6 +164,8 @@ public struct NodeConfiguration: Sendable {
         case unbatchedTransactions
         /// MSET and DEL write their keys separately (violates design decision 0064).
         case separateWrites
+        /// FLUSHDB and transactions list the keys on one owner of each partition (violates C8).
+        case singleOwnerListings
         /// A node that stops after a failed sync still writes a checkpoint (violates D1).
         case checkpointAfterFailedSync
         /// A restart after a power failure keeps the records that follow a lost one (violates D2).

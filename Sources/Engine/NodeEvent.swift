@@ -68,8 +68,8 @@ package enum NodeEffect {
     indirect case invalidation(CacheInvalidation, to: UInt64)
     /// Delivers a line to a Redis client in MONITOR mode.
     case monitorLine([UInt8], to: UInt64)
-    /// Lists all keys that match a pattern, on behalf of a transaction or script.
-    case listKeys([UInt8], RequestID)
+    /// Lists the selected keys on behalf of a transaction or script.
+    case listKeys(KeySelection, RequestID)
     /// Replies to a Redis client with the list of matching client connections.
     indirect case listClients(ClientFilter, RequestID)
     /// Closes the matching Redis client connections and replies with their number.

@@ -120,6 +120,7 @@ extension Simulator {
         if plan.topologyScript != nil { count("run with topology changes") }
         if plan.replicas == 5 { count("run with five replicas") }
         if plan.hasRedisClients { count("run with Redis clients") }
+        if plan.flushesDatabases { count("run with FLUSHDB") }
         if plan.hasDirectClients { count("run with direct clients") }
         if plan.hasNearCaches { count("run with near caches") }
         if plan.hasFollowers { count("run with followers") }

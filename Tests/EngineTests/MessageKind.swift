@@ -327,9 +327,11 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     return KeyspaceQueryMessage(.totals(cursor: 7, query, partitions)).encoded()
                 }(),
             ]
-                + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([])].compactMap(\.self).map {
-                    KeyspaceQueryMessage(.prefixed(cursor: 7, limit: 10, kind: nil, $0, partitions))
-                        .encoded()
+                + [KeyPrefixes([[1], [2, 3]]), KeyPrefixes([]), nil].map {
+                    KeyspaceQueryMessage(
+                        .prefixed(cursor: 7, limit: 10, kind: nil, $0, partitions),
+                        isForQuorum: $0 == nil
+                    ).encoded()
                 }
         ) { KeyspaceQueryMessage(decoding: $0)?.encoded() },
         MessageKind(

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 import Testing
 
@@ -82,9 +83,8 @@ struct RedisPermissionTests {
     func flushOfStore(_ rules: String, _ flushesStore: Bool) {
         let client = node.user(rules)
         _ = client.run("SET a 1")
-        let count = node.test.node.flushCount
         #expect(client.run("FLUSHDB", "DBSIZE") == "+OK\r\n:0\r\n")
-        let isFlushed = node.test.node.flushCount != count
+        let isFlushed = node.test.node.store.statistics.tombstones == 0
         #expect(isFlushed == flushesStore)
     }
 

@@ -196,8 +196,8 @@ final class TestRedisClient {
         case .invalidation(let message, let client) where client == session.id:
             session.deliver(message, output: &output)
         case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))
-        case .listKeys(let pattern, let id):
-            session.scanKeys(pattern, for: id.number, node: &test.node)
+        case .listKeys(let selection, let id):
+            session.scanKeys(selection, for: id.number, node: &test.node)
         case .listClients(let filter, let id):
             let line =
                 filter.accepts(session.id, "test", test.node.pubSub.subscriptions)

@@ -33,15 +33,4 @@ struct ScriptPermissionTests {
         #expect(client.run("EVAL return(1) 1 secret").hasPrefix("-NOPERM"))
         #expect(client.run("EVAL return(redis.call('together','secret')) 0").hasPrefix("-ERR"))
     }
-
-    @Test("a script that returns an internal reply of FLUSHDB flushes nothing")
-    func forgedReply() {
-        _ = node.admin.run("SET a 1")
-        for case .status(let text) in [
-            TransactionContext.onlyDatabaseReply, TransactionContext.moreKeysReply,
-        ] {
-            #expect(node.admin.call("EVAL", "return {ok = '\(text)'}", "0") == "+\(text)\r\n")
-        }
-        #expect(node.admin.run("DBSIZE") == ":1\r\n")
-    }
 }

@@ -25,11 +25,11 @@ struct FrontendSeedTests {
 
     /// Whether a planted bug causes a violation that contains `text`, in one of 20 suitable runs.
     private static func finds(
-        _ bug: NodeConfiguration.PlantedBug, _ text: String,
+        _ bug: NodeConfiguration.PlantedBug, _ text: String, revision: Int = 4,
         where isSuitable: (SimulationPlan) -> Bool
     ) -> Bool {
         var options = SimulationOptions()
-        (options.plantedBug, options.revision) = (bug, 4)
+        (options.plantedBug, options.revision) = (bug, revision)
         return seeds(20, where: isSuitable).contains { seed in
             Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
         }
@@ -104,6 +104,14 @@ struct FrontendSeedTests {
         #expect(
             Self.finds(.separateWrites, "written together") {
                 $0.hasRedisClients && $0.nodes >= 3 && $0.evictingMemory == nil
+            })
+    }
+
+    @Test("the simulator detects a FLUSHDB that lists the keys on one owner (C8)")
+    func findsSingleOwnerListings() {
+        #expect(
+            Self.finds(.singleOwnerListings, "survived FLUSHDB", revision: 9) {
+                $0.flushesDatabases && $0.nodes >= 3
             })
     }
 

@@ -3,10 +3,6 @@ import GrepvineDistCore
 /// Applies the caller's permissions to what the front end cannot check in advance: the commands of
 /// a script, and the keys that a listing finds.
 extension TransactionContext {
-    /// Whether FLUSHDB may flush the entire store when it finds the other databases empty. That
-    /// also deletes what is written to them meanwhile.
-    var mayWriteAllDatabases: Bool { permissions?.rights.settable.covers(.all) ?? true }
-
     /// Returns the error for a command of a script that the caller may not run. Its keys have their
     /// database prefix.
     func refusal(ofScriptCommand command: [[UInt8]]) -> CommandReply? {
@@ -30,7 +26,7 @@ extension TransactionContext {
     mutating func visibleKeys(
         matching pattern: [UInt8], to command: String
     ) throws(CommandFailure) -> [Key] {
-        let found = try keys(matching: pattern)
+        let found = try keys(.matching(pattern, database: database))
         guard let permissions else { return found }
         guard let rule = Self.access[command]?.rule else {
             preconditionFailure("\(command) is not a command of a transaction")

@@ -7,14 +7,22 @@ extension Version {
     package func watched(hasValue: Bool) -> Version {
         hasValue || self == .zero ? self : Version(clock: clock, origin: ~origin)
     }
+
+    /// For the watched version of a key without a record, the timestamp up to which purges, flushes
+    /// and evictions cannot have removed a value that was written after WATCH (rule C9). Nil for
+    /// the version of a value or a tombstone.
+    package var removalBound: HybridTimestamp? { origin == 0 ? clock : nil }
+
+    /// Whether a key that now has this version is unchanged since WATCH returned `watched`.
+    package func isUnchanged(since watched: Version) -> Bool {
+        guard let removed = removalBound, let bound = watched.removalBound else {
+            return self == watched
+        }
+        return removed <= bound
+    }
 }
 
 extension AtomicCommand {
-    /// The command with which WATCH learns a key's version and whether the key has a value.
-    package static let watch = AtomicCommand("exists")
-
-    package var isWatch: Bool { arguments.count == 1 && name == "exists" }
-
     /// Runs several commands on one key atomically. The first argument is a precondition: empty for
     /// none, `-` if the key must not exist, the expected version, or a `VersionPrecondition`. Each
     /// command follows, preceded by its argument count. The reply is null if the condition fails.

@@ -14,12 +14,10 @@ package struct Transaction: Hashable, Sendable {
     package static let maxKeys = 100_000
 
     package private(set) var body: Body
-    /// The versions that the WATCHed keys must still have, `.zero` for no value. On a mismatch the
-    /// transaction does not run.
+    /// The versions that WATCH returned. The transaction does not run if a key has changed since.
     package var watched: [Key: Version] = [:]
-    /// For each key pattern that the transaction has looked up so far, as with KEYS or SCAN, the
-    /// keys that match it. A pattern begins with the prefix of its database.
-    package var keysByPattern: [[UInt8]: [Key]] = [:]
+    /// The keys that have been listed for the transaction so far, as for KEYS or FLUSHDB.
+    package var listings: [KeySelection: [Key]] = [:]
     /// How long a blocking command such as BLPOP is retried while its reply is null. Nil runs it
     /// once.
     package var blockTimeout: Duration?
@@ -37,11 +35,6 @@ package struct Transaction: Hashable, Sendable {
     package enum Tracking: Sendable { case none, writes, readsAndWrites }
 
     package init(_ body: Body) { self.body = body }
-
-    /// Whether this is a round of FLUSHDB, whose reply says what to do next.
-    package var isFlushRound: Bool {
-        body == .command([Array(TransactionContext.internalFlushCommand.utf8)])
-    }
 
     /// Replaces the command for later retries, such as an XREAD whose `$` was resolved to an ID.
     package mutating func rewrite(_ command: [[UInt8]]?) {

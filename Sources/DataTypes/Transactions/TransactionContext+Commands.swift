@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// The table of commands that can run in a transaction.
 extension TransactionContext {
@@ -35,12 +35,12 @@ extension TransactionContext {
         uniqueKeysWithValues: AtomicCommand.commands.map { ($0.name, $0.keys.keySpec) }
     ).merging((commands + transactionOnlyCommands).map { ($0.name, $0.keys) }) { $1 }
 
-    /// The rights that each command needs. The internal commands have no entry.
+    /// The rights that each command needs.
     static let access: [String: CommandAccess] = Dictionary(
         (AtomicCommand.commands.map {
             CommandAccess($0.name, group: $0.group, isWrite: $0.isWrite, keys: $0.keys.keySpec)
         }
-            + (commands + transactionOnlyCommands).filter { $0.name != internalFlushCommand }.map {
+            + (commands + transactionOnlyCommands).map {
                 CommandAccess($0.name, group: $0.group, isWrite: $0.isWrite, keys: $0.keys)
             }).map { ($0.rule.name, $0) }
     ) { $1 }
@@ -67,17 +67,6 @@ extension TransactionContext {
     /// Maximum length of a Pub/Sub channel name, in bytes. Longer names cannot be sent between
     /// nodes.
     package static let maxChannelLength = 65_535
-
-    /// A pattern that matches the keys of all databases except 0. If there are none, FLUSHDB on
-    /// database 0 can flush the entire store at once.
-    package static let otherDatabasesPattern = "@db*"
-    /// The internal name of FLUSHDB. The leading space keeps it apart from FLUSHDB inside a
-    /// transaction or script, which deletes all keys in one step.
-    package static let internalFlushCommand = " flushdb"
-    package static let onlyDatabaseReply = CommandReply.status("there is no other database")
-    /// The number of keys that FLUSHDB deletes per transaction.
-    private static let flushBatchSize = 2_000
-    package static let moreKeysReply = CommandReply.status("there are more keys")
 
     /// Returns whether a transaction can contain the command. The name must be in lower case.
     package static func supports(_ name: String) -> Bool {
@@ -131,18 +120,6 @@ extension TransactionContext {
                 transaction.context.now.milliseconds * 1000 + transaction.context.microseconds)
             return names.isEmpty
                 ? .null : .bytes(transaction.name(of: names[position % names.count]))
-        },
-        MultiKeyCommand(internalFlushCommand, 1, (0, 0, 0), "server", "") {
-            (transaction, _) throws(CommandFailure) in
-            if transaction.database == 0, transaction.mayWriteAllDatabases,
-                try transaction.storedKeys(matching: Array(otherDatabasesPattern.utf8)).isEmpty
-            {
-                return onlyDatabaseReply
-            }
-            let names = try transaction.keys(matching: [UInt8(ascii: "*")])
-            try transaction.prepare(names.prefix(flushBatchSize))
-            for key in names.prefix(flushBatchSize) { try transaction.set(key.bytes, to: nil) }
-            return names.count > flushBatchSize ? moreKeysReply : .ok
         },
         MultiKeyCommand("time", 1, (0, 0, 0), "server", "", write: false) {
             (transaction, _) throws(CommandFailure) in
@@ -245,16 +222,8 @@ extension TransactionContext {
                     throw .syntax
                 }
             }
-            let all = [UInt8(ascii: "*")]
-            var keys: [Key]
-            if allDatabases {
-                keys = try transaction.storedKeys(matching: all)
-                keys += try transaction.storedKeys(matching: Array(otherDatabasesPattern.utf8))
-                keys += transaction.values.filter { $1?.contentType.isHidden == false }.keys
-                    .sorted()
-            } else {
-                keys = try transaction.keys(matching: all)
-            }
+            let database = allDatabases ? nil : transaction.database
+            let keys = try transaction.keys(.all(database: database))
             try transaction.prepare(keys)
             for key in keys { try transaction.set(key.bytes, to: nil) }
             return .ok

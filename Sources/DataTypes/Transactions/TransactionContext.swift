@@ -7,8 +7,8 @@ package struct TransactionContext: Sendable {
     /// from the beginning.
     package enum MissingInput: Hashable, Sendable {
         case keys([Key])
-        /// The names of all keys that match a pattern.
-        case keysMatching([UInt8])
+        /// The names of the selected keys.
+        case listing(KeySelection)
     }
 
     package private(set) var values: [Key: StoredValue?]
@@ -31,7 +31,7 @@ package struct TransactionContext: Sendable {
     package var scriptInstructions = 0
     /// The command to use for retries of a blocking command, if it differs from the original.
     package var rewrittenCommand: [[UInt8]]?
-    private let keysByPattern: [[UInt8]: [Key]]
+    private let listings: [KeySelection: [Key]]
     /// The database whose keys KEYS and SCAN list, and scripts access.
     package var database: Int
     /// Whether scripts are forbidden to write.
@@ -43,11 +43,11 @@ package struct TransactionContext: Sendable {
     private var undoLog: [(key: Key, value: StoredValue??)]?
 
     package init(
-        _ values: [Key: StoredValue?], keysByPattern: [[UInt8]: [Key]] = [:], database: Int = 0,
+        _ values: [Key: StoredValue?], listings: [KeySelection: [Key]] = [:], database: Int = 0,
         isReadOnly: Bool = false, _ context: AtomicCommand.Context
     ) {
         self.values = values
-        self.keysByPattern = keysByPattern
+        self.listings = listings
         self.database = database
         self.isReadOnly = isReadOnly
         self.context = context
@@ -342,27 +342,23 @@ package struct TransactionContext: Sendable {
         return reassembled
     }
 
-    /// Returns the keys that match a pattern, taking the transaction's own writes and deletions
-    /// into account.
-    mutating func keys(matching pattern: [UInt8]) throws(CommandFailure) -> [Key] {
-        let found = try storedKeys(matching: DatabaseKeyPrefix.prefix(database) + pattern)
+    /// Returns the selected keys, taking the transaction's own writes and deletions into account.
+    mutating func keys(_ selection: KeySelection) throws(CommandFailure) -> [Key] {
+        guard let found = listings[selection] else {
+            missingInput = .listing(selection)
+            throw CommandFailure(text: "")
+        }
         let known = Set(found)
         let added = values.filter { key, value in
-            guard let value, !value.contentType.isHidden, !known.contains(key),
-                let name = DatabaseKeyPrefix.name(of: key.bytes, in: database)
-            else { return false }
-            return RedisGlob.matches(pattern[...], name[...])
+            guard let value, !value.contentType.isHidden, !known.contains(key) else { return false }
+            guard let database = selection.database else { return true }
+            guard let name = DatabaseKeyPrefix.name(of: key.bytes, in: database) else {
+                return false
+            }
+            return selection.pattern.map { RedisGlob.matches($0[...], name[...]) } ?? true
         }
         let remaining = found.filter { key in values[key].map { $0 != nil } ?? true }
         return remaining + added.keys.sorted()
-    }
-
-    /// Returns the keys that matched a pattern before the transaction began. The pattern begins
-    /// with the prefix of its database.
-    mutating func storedKeys(matching pattern: [UInt8]) throws(CommandFailure) -> [Key] {
-        if let found = keysByPattern[pattern] { return found }
-        missingInput = .keysMatching(pattern)
-        throw CommandFailure(text: "")
     }
 
     /// Returns a key's name as clients see it, without the database prefix.

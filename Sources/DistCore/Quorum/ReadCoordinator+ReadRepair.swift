@@ -62,12 +62,19 @@ extension ReadCoordinator {
     /// The latest timestamp up to which all owners agreed on the data, as reported by in-sync
     /// replicas that lack the key. Versions at or below it were deleted and their tombstones purged
     /// (rule T4), although a replica that has just lost its data may still report one.
-    private var stablePoint: HybridTimestamp {
+    package var stablePoint: HybridTimestamp {
         var stablePoint = HybridTimestamp(rawValue: 0)
         for view in replicas where view.countsTowardsQuorum {
             if let reply = view.reply { stablePoint = max(stablePoint, reply.stablePoint) }
         }
         return stablePoint
+    }
+
+    /// The timestamp up to which every replica that counted rejects writes, as far as the replies
+    /// show. Any write that a quorum accepts after a quorum read has a later one.
+    package var lowestStablePoint: HybridTimestamp {
+        replicas.filter(\.countsTowardsQuorum).compactMap { $0.reply?.stablePoint }.min()
+            ?? HybridTimestamp(rawValue: 0)
     }
 
     /// Whether no replica has yet reported the version `atLeast`, a newer one, or its deletion.

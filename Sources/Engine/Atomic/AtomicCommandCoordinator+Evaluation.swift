@@ -165,12 +165,6 @@ extension AtomicCommandCoordinator {
         }
         if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
         guard !missingChunks.rollBackIfNeeded(&value) else { return false }
-        // WATCH pairs this reply with the round's version, so both must describe the final value.
-        // The commands of a batch are concurrent, so any of them may be ordered last.
-        for index in replies.indices
-        where batch[index].command.isWatch {
-            replies[index] = .integer(value == nil ? 0 : 1)
-        }
         // Encode the value once, for both the comparison and the write.
         value?.cacheEncoding()
         return hasChanged || value != before

@@ -18,7 +18,8 @@ struct AtomicExpiryChange {
         case .at(let time): words = ["pexpireat", "\(time.milliseconds)"]
         case .after(let time): words = ["pexpire", "\(time.wholeMilliseconds)"]
         }
-        return AtomicCommand(batching: [.watch, AtomicCommand(words.map { Array($0.utf8) })])
+        let change = AtomicCommand(words.map { Array($0.utf8) })
+        return AtomicCommand(batching: [AtomicCommand("exists"), change])
     }
 
     /// Converts the response to the command into the response to the request.

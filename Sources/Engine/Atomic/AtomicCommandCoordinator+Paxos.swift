@@ -36,14 +36,14 @@ extension AtomicCommandCoordinator {
     ) {
         switch purpose {
         case .atomic: continueRound(on: key, reading: outcome, &context, &replica)
-        case .transaction(let id, _): run(id, reading: key, outcome, &context, &replica)
+        case .transaction(let id, _, _): run(id, reading: key, outcome, &context, &replica)
         case .commitPart(let transaction):
             handleCommitPart(outcome, of: transaction, &context, &replica)
         case .outcomeRecovery(let requestID):
             handleRecoveryRead(requestID, outcome, &context, &replica)
         case .chunk(let collection, let name):
             handleChunkRead(name, of: collection, outcome, &context, &replica)
-        case .get, .trackedGet, .feed, .delete, .expire, .set, .writeConflict: break
+        case .get, .watch, .trackedGet, .feed, .delete, .expire, .set, .writeConflict: break
         }
     }
 

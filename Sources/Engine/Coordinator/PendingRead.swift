@@ -23,7 +23,11 @@ struct PendingRead {
         case atomic
         /// A transaction's read. If it carries the ID of the transaction's commit record, it also
         /// locks the key against other writers (an intent) until the transaction is resolved.
-        case transaction(UInt64, CommitRecord.ID?)
+        /// A watched key without a record counts as evicted if records after its `removalBound`
+        /// have been purged or flushed.
+        case transaction(UInt64, CommitRecord.ID?, removalBound: HybridTimestamp?)
+        /// The read of WATCH. Writes with timestamps up to `earlier` began before the command.
+        case watch(RequestID, earlier: HybridTimestamp)
         /// The read of one part of a large commit record, to recover its transaction.
         case commitPart(CommitRecord.ID)
         /// A quorum read that copies a failed proposer's write to a majority by read repair, so
@@ -101,7 +105,7 @@ extension PendingRead {
 
 extension PendingRead.Purpose {
     func prepare(under ballot: Version) -> PaxosPrepareMessage {
-        guard case .transaction(_, let id) = self else { return PaxosPrepareMessage(ballot) }
+        guard case .transaction(_, let id, _) = self else { return PaxosPrepareMessage(ballot) }
         return PaxosPrepareMessage(ballot, for: id)
     }
 }

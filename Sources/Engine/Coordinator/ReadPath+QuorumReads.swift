@@ -57,8 +57,8 @@ extension ReadPath {
         case .set(_, let mutation, _, let keepsExpiry):
             !keepsExpiry && !context.isOwner(of: hash.partition)
                 && mutation.value.count <= WritePath.maxFastPathValueSize
-        // The general path limits the memory that large values take.
-        case .transaction:
+        // The general path limits the memory that large values take, and reports stable points.
+        case .transaction(_, _, removalBound: nil):
             context.isOwner(of: hash.partition)
                 && (!replica.store.hasLargeRecords
                     || replica.store.find(key, hash)?.valueLength ?? 0 <= Self.maxFastPathValueSize)

@@ -281,6 +281,10 @@ struct ReadPath: ~Copyable {
         _ replica: inout LocalReplica
     ) {
         switch read.purpose {
+        case .transaction(_, _, let bound?)
+        where outcome == .absent && read.coordinator.stablePoint > bound:
+            let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
+            return context.events.append(.readFinished(read.key, read.purpose, removed))
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
             .trackedGet, .feed:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
@@ -312,6 +316,9 @@ struct ReadPath: ~Copyable {
             delete(
                 read.key, existed: existed, choice ?? versionChoice(after: read, context),
                 level: level, request, until: read.deadline, &context)
+        case .watch(let request, let earlier):
+            let bound = max(earlier, read.coordinator.lowestStablePoint)
+            context.reply(.atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: request)
         case .expire(let change): expire(read, outcome, change, &context, replica)
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
             .trackedGet, .feed:
@@ -344,6 +351,7 @@ extension PendingRead.Purpose {
     var request: RequestID? {
         switch self {
         case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
+        case .watch(let request, _): request
         case .expire(let change): change.request
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
             .trackedGet, .feed:

@@ -30,8 +30,6 @@ struct PendingFlush {
 /// (rule T5).
 struct FlushCoordinator {
     private var pending: [UInt64: PendingFlush] = [:]
-    /// Number of flushes that this node has applied since it started.
-    private(set) var appliedCount: UInt64 = 0
 
     mutating func begin(
         _ request: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -123,7 +121,6 @@ struct FlushCoordinator {
         _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        appliedCount += 1
         if !context.isSoleOwner {
             replica.flushFences.set(isRaised: false, flushID, of: peer, context)
         }

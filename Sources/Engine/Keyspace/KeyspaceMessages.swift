@@ -30,9 +30,9 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         /// Lists about `limit` keys from `cursor`, which also identifies the partition. `kind`
         /// filters by value type.
         case page(cursor: UInt64, limit: UInt32, kind: UInt8? = nil)
-        /// Lists about `limit` keys with the prefixes, in those partitions, from `cursor`. The
-        /// reply's cursor is 0 if no key is left. Requires protocol version 8.
-        case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes, PartitionSet)
+        /// Lists about `limit` keys with the prefixes, if any, in those partitions, from `cursor`.
+        /// The reply's cursor is 0 if no key is left. Requires protocol version 8.
+        case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes?, PartitionSet)
         /// Takes one step of `LocalKeyTotals`. The reply's cursor is 0 if no key is left. Requires
         /// protocol version 8.
         case totals(cursor: UInt64, StatisticsQuery, PartitionSet)
@@ -51,17 +51,21 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
     /// Whether an owner that may have missed writes should reply anyway. Set when no up-to-date
     /// owner is available.
     var allowsStale = false
+    /// Whether the reply counts towards a quorum, so that the rules of a read decide who may reply.
+    var isForQuorum = false
 
     private static let allowsStale: UInt8 = 0x80
+    private static let isForQuorum: UInt8 = 0x40
 
-    init(_ query: Query, allowsStale: Bool = false) {
+    init(_ query: Query, allowsStale: Bool = false, isForQuorum: Bool = false) {
+        self.isForQuorum = isForQuorum
         self.query = query
         self.allowsStale = allowsStale
     }
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 144)
-        let flag = allowsStale ? Self.allowsStale : 0
+        let flag = (allowsStale ? Self.allowsStale : 0) | (isForQuorum ? Self.isForQuorum : 0)
         switch query {
         case .count(let partitions):
             body.write(0 | flag)
@@ -72,11 +76,11 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             body.write(limit)
             if let kind { body.write(kind) }
         case .prefixed(let cursor, let limit, let kind, let prefixes, let partitions):
-            body.write(2 | flag)
+            body.write((prefixes == nil ? 4 : 2) | flag)
             body.write(cursor)
             body.write(limit)
             partitions.write(to: &body)
-            body.write(uint16Prefixed: prefixes.encoded)
+            if let prefixes { body.write(uint16Prefixed: prefixes.encoded) }
             if let kind { body.write(kind) }
         case .totals(let cursor, let query, let partitions):
             body.write(3 | flag)
@@ -94,7 +98,9 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         var reader = ByteReader(Array(body))
         guard let kind = reader.readUInt8() else { return nil }
         allowsStale = kind & Self.allowsStale != 0
-        switch kind & ~Self.allowsStale {
+        isForQuorum = kind & Self.isForQuorum != 0
+        let form = kind & ~(Self.allowsStale | Self.isForQuorum)
+        switch form {
         case 0:
             guard let partitions = PartitionSet(reading: &reader) else { return nil }
             query = .count(partitions)
@@ -103,12 +109,13 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
                 return nil
             }
             query = .page(cursor: cursor, limit: limit, kind: reader.readUInt8())
-        case 2:
+        case 2, 4:
             guard let cursor = reader.readUInt64(), let limit = reader.readUInt32(),
-                let partitions = PartitionSet(reading: &reader),
-                let encoded = reader.readUInt16Prefixed(),
-                let prefixes = KeyPrefixes(encoded: Array(encoded))
+                let partitions = PartitionSet(reading: &reader)
             else { return nil }
+            let encoded = form == 2 ? reader.readUInt16Prefixed() : nil
+            let prefixes = encoded.flatMap { KeyPrefixes(encoded: Array($0)) }
+            guard prefixes != nil || form == 4 else { return nil }
             query = .prefixed(
                 cursor: cursor, limit: limit, kind: reader.readUInt8(), prefixes, partitions)
         case 3:

@@ -22,12 +22,15 @@ extension KeyspaceQueryCoordinator {
         let isServed =
             epoch <= context.epoch
             && message.query.partitions.allSatisfy {
-                canServe(for: $0, allowsStale: message.allowsStale, context, replica)
+                message.isForQuorum
+                    ? context.admits(epoch: epoch, for: $0)
+                        && canVote(on: $0, allowsStale: message.allowsStale, context, replica)
+                    : canServe(for: $0, allowsStale: message.allowsStale, context, replica)
             }
         return isServed ? answer(message.query, &context, replica) : .rejected
     }
 
-    private func answer(
+    func answer(
         _ query: KeyspaceQueryMessage.Query, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) -> KeyspaceQueryResult {

@@ -25,6 +25,8 @@ package struct KeyspaceQueryCoordinator {
         /// The epoch of an owner that has declined and was ahead of this node. The query restarts
         /// when the node has adopted it.
         var awaitedEpoch: UInt64?
+        /// The progress of a page that a quorum lists; nil for any other query.
+        var quorumPage: QuorumPage?
 
         /// Ends the page at a key hash, unless it already ends earlier.
         mutating func endPage(at hash: UInt64, of owner: NodeID) {
@@ -46,6 +48,10 @@ package struct KeyspaceQueryCoordinator {
         var coversMoved: Bool
         /// Whether the page ends with its first partition, even if it is not full.
         var isSinglePartition: Bool
+        /// Whether a read quorum lists each partition, instead of one owner.
+        var isAtQuorum = false
+        /// Whether the scan covers the partitions of other masters in cluster mode.
+        var coversAllMasters = false
     }
 
     /// The owners that a query has tried without success, and how far its requirements have been
@@ -164,11 +170,10 @@ extension KeyspaceQueryCoordinator {
         _ id: UInt64,
         _ context: inout NodeContext
     ) {
-        let allowsStale = query.attempt.allowsStale
+        let message = KeyspaceQueryMessage(
+            keysQuery, allowsStale: query.attempt.allowsStale, isForQuorum: query.quorumPage != nil)
         // A query that cannot be sent times out, and is then sent to another owner.
-        _ = context.send(
-            KeyspaceQueryMessage(keysQuery, allowsStale: allowsStale), id, to: peer,
-            deadline: query.attempt.deadline)
+        _ = context.send(message, id, to: peer, deadline: query.attempt.deadline)
         query.waiting.append(peer)
     }
 
@@ -199,7 +204,7 @@ extension KeyspaceQueryCoordinator {
             RetryState(deadline: context.operationDeadline), &context, replica)
     }
 
-    private mutating func scan(
+    mutating func scan(
         _ scanRequest: ScanRequest, _ request: RequestID, _ attempt: RetryState,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
@@ -221,6 +226,7 @@ extension KeyspaceQueryCoordinator {
         {
             return context.reply(.failure(Self.foreignCursor(scanRequest.cursor)), to: request)
         }
+        if scanRequest.isAtQuorum { return listAtQuorum(from: partition, query, &context, replica) }
         let issuer = cursor.position == 0 ? nil : cursorOwner(of: cursor, attempt, context, replica)
         guard let source = issuer ?? chooseOwner(for: partition, attempt, context, replica) else {
             guard attempt.relax() else {
@@ -289,9 +295,15 @@ extension KeyspaceQueryCoordinator {
         from number: Int, _ scanRequest: ScanRequest, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> Partition? {
-        Partition.all.dropFirst(number).first {
-            isInScope($0, orMoved: scanRequest.coversMoved, context, replica)
-        }
+        Partition.all.dropFirst(number).first { isInScope($0, of: scanRequest, context, replica) }
+    }
+
+    func isInScope(
+        _ partition: Partition, of scanRequest: ScanRequest, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        if scanRequest.coversAllMasters { return true }
+        return isInScope(partition, orMoved: scanRequest.coversMoved, context, replica)
     }
 
     /// The cursor for the start of the next covered partition; 0 if there is none.
@@ -308,7 +320,7 @@ extension KeyspaceQueryCoordinator {
             .number
     }
 
-    private mutating func wait(
+    mutating func wait(
         for query: Query, _ id: UInt64, _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
@@ -363,6 +375,9 @@ extension KeyspaceQueryCoordinator {
             return handleRejection(of: id, by: peer, epoch: epoch, &context, replica)
         }
         query.waiting.removeAll { $0 == peer }
+        if query.quorumPage != nil {
+            return handleQuorumReply(page, from: peer, to: query, id, &context, replica)
+        }
         query.page.count += page.count
         query.page.keys += page.keys
         if page.cursor != 0 { query.endPage(at: page.cursor, of: peer) }
@@ -416,7 +431,9 @@ extension KeyspaceQueryCoordinator {
         _ query: Query, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         var page = query.page
-        if let scanRequest = query.scanRequest, let last = query.partition {
+        if let scanRequest = query.scanRequest, let last = query.quorumPage?.last ?? query.partition
+        {
+            if let quorumPage = query.quorumPage { page.keys = quorumPage.sortedKeys }
             if query.needsMerge { page.keys = query.mergedKeys }
             if let (hash, owner) = query.end, KeyHash(bits: hash).partition <= last {
                 let partition = KeyHash(bits: hash).partition

@@ -18,7 +18,7 @@ struct LocalKeyPage {
     private var scanned = 0
 
     /// The largest `limit`.
-    private static let maxKeys = 10_000
+    static let maxKeys = 10_000
     /// The size of the keys at which a page is full, so that it fits into a frame.
     private static let maxBytes = 4 << 20
     /// The number of records read through the key index at which a page is full, even without keys.

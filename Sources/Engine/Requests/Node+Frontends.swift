@@ -91,8 +91,14 @@ extension Node {
         unownedPartitions.reduce(store.liveKeys) { $0 - store.liveKeysOfAllDatabases(in: $1) }
     }
 
-    /// Number of FLUSHALL commands, from any node, that this node has applied since it started.
-    package var flushCount: UInt64 { flushes.appliedCount }
+    /// Whether a FLUSHALL that starts now deletes only keys of database 0. Only a single node can
+    /// know that, because it flushes before it accepts another write.
+    package var holdsOnlyDatabaseZero: Bool {
+        context.isSoleOwner
+            && Partition.all.allSatisfy {
+                store.liveKeys(in: $0) == store.liveKeysOfAllDatabases(in: $0)
+            }
+    }
 
     /// Number of clients that are waiting in a blocking command such as BLPOP.
     package var blockedClients: Int { atomicCommands.transactions.values.count(where: \.isBlocked) }

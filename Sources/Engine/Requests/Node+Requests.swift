@@ -258,7 +258,7 @@ extension Node {
         return !topology.owners(of: partition).allSatisfy { context.isReachable($0) }
     }
 
-    private mutating func validate(_ key: Key, _ id: RequestID) -> Bool {
+    mutating func validate(_ key: Key, _ id: RequestID) -> Bool {
         if context.routes.maxOwnerCount == 0 {
             context.reply(.failure(notReadyFailure), to: id)
             return false

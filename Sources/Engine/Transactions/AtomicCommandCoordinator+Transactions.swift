@@ -93,8 +93,10 @@ extension AtomicCommandCoordinator {
         transactions[id] = run
         reportProgress(of: run, &context)
         for key in keys {
+            let bound = run.transaction.watched[key]?.removalBound
             context.read(
-                key, under: run.ballots[key], for: .transaction(id, run.commit),
+                key, under: run.ballots[key],
+                for: .transaction(id, run.commit, removalBound: bound),
                 until: context.now.instant + context.timeouts.operation)
         }
     }
@@ -127,7 +129,10 @@ extension AtomicCommandCoordinator {
     ) {
         guard var run = transactions[id] else { return }
         if let failure = run.failure { return conclude(id, failure, &context, &replica) }
-        guard run.transaction.watched.allSatisfy({ run.versions[$0.key] == $0.value }) else {
+        let isUnchanged = run.transaction.watched.allSatisfy {
+            run.versions[$0.key]?.isUnchanged(since: $0.value) == true
+        }
+        guard isUnchanged else {
             return finishTransaction(id, .atomic(.null, .zero), &context, &replica)
         }
         let values: [Key: StoredValue?]
@@ -152,12 +157,12 @@ extension AtomicCommandCoordinator {
         transactions[id]?.messages = run.messages
         switch execution.result.missingInput {
         case .keys(let keys): return read(keys + assumed, for: id, &context, &replica)
-        case .keysMatching(let pattern):
+        case .listing(let selection):
             let request = run.request
             releaseIntents(id, &context, &replica)
             transactions[id] = nil
             transactionQueue.remove(id)
-            return context.effects.append(.listKeys(pattern, request))
+            return context.effects.append(.listKeys(selection, request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
         var changed = execution.changes(from: run.values, run.versions)

@@ -44,7 +44,7 @@ extension AtomicCommandCoordinator {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> TransactionExecution {
         var working = TransactionContext(
-            values, keysByPattern: transaction.keysByPattern, database: transaction.database,
+            values, listings: transaction.listings, database: transaction.database,
             isReadOnly: transaction.isReadOnly,
             AtomicCommand.Context(
                 now: context.now.wall, microseconds: microseconds(at: context.now.wall),

@@ -57,14 +57,6 @@ struct WatchState {
     var bytes = 0
     /// Versions received so far, in the order of `keys`. See `Version.watched(hasValue:)`.
     var versions: [Version] = []
-    /// The node's `flushCount` at the first WATCH.
-    let flushCount: UInt64
-
-    /// Whether a watched key may have been created and then removed by FLUSHALL. A flush leaves no
-    /// tombstones, so the version of a key that had no record does not show that.
-    func mayHaveMissedFlush(currentFlushCount: UInt64) -> Bool {
-        currentFlushCount != flushCount && versions.contains(.zero)
-    }
 }
 
 /// Selects the commands whose replies are suppressed (CLIENT REPLY).

@@ -10,8 +10,8 @@ struct KeyFilter {
     var kind: UInt8?
     /// The database to list. Nil selects all databases and keeps the database prefix in key names.
     var database: Int?
-    /// If true, matching keys keep their database prefix, as scripts need.
-    var isForScript = false
+    /// If true, matching keys keep their database prefix, as transactions need.
+    var keepsPrefix = false
     /// The keys that the client may see; nil for all keys.
     var scope: KeyScope?
 
@@ -33,6 +33,12 @@ struct KeyFilter {
         let unprefixed = database.map { DatabaseKeyPrefix.name(of: key, in: $0) } ?? key
         guard let unprefixed, scope?.contains(key) ?? true else { return nil }
         if let pattern, !RedisGlob.matches(pattern[...], unprefixed[...]) { return nil }
-        return isForScript ? key : unprefixed
+        return keepsPrefix ? key : unprefixed
+    }
+}
+
+extension KeyFilter {
+    init(_ selection: KeySelection) {
+        self.init(pattern: selection.pattern, database: selection.database, keepsPrefix: true)
     }
 }

@@ -21,6 +21,8 @@ struct KeyCollector {
     /// What the collector produces, which decides when it has enough pages.
     enum Goal: Equatable {
         case allKeys
+        /// The keys that a transaction needs, which are listed at QUORUM.
+        case listing(KeySelection)
         /// The number of matching keys. Their names are not kept.
         case count
         /// One of the collected keys. RANDOMKEY collects all keys of a small keyspace; in a large
@@ -75,7 +77,8 @@ struct KeyCollector {
     /// Returns true if another page must be requested after `page`.
     mutating func needsNextPage(after page: KeyspaceQueryResult) -> Bool {
         switch goal {
-        case .allKeys, .count, .randomKey(scansAll: true): return page.cursor != 0 && !isFull
+        case .allKeys, .listing, .count, .randomKey(scansAll: true):
+            return page.cursor != 0 && !isFull
         case .randomKey:
             guard keys.isEmpty else { return false }
             defer { if page.cursor == 0 { hasWrapped = true } }

@@ -25,6 +25,8 @@ struct PendingCommand {
         /// Scans the keyspace of the cluster.
         case scan(KeyScan)
         case flush
+        /// Deletes the keys of the selected database.
+        case flushDatabase
         /// Searches the values of the cluster.
         case grep(GrepQuery, timeout: Duration?)
         /// Publishes a message to the channel, whose name gets this prefix.

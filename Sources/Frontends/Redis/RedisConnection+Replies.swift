@@ -42,8 +42,9 @@ extension RedisConnection {
         default: break
         }
         if continueScript(response, number, node: &node) { return }
+        if databaseFlush?.number == number { return continueFlush(after: response, node: &node) }
         if !transactions.isEmpty {
-            if continueTransaction(response, number, node: &node) { return }
+            transactions[number] = nil
             if finishExec(response, number, node: &node, output: &output) { return }
         }
         guard queue.receive(.response(response), size: size, number) else { return }
@@ -53,6 +54,7 @@ extension RedisConnection {
     package func deliver(
         _ page: KeyspaceQueryResult, _ number: UInt64, node: inout Node, output: inout IOBuffer
     ) {
+        if databaseFlush?.number == number { return continueFlush(with: page, node: &node) }
         var page = page
         if collect(&page, number, node: &node) { return }
         let size = page.keys.reduce(0) { $0 + $1.bytes.count }
@@ -261,8 +263,8 @@ extension RedisConnection {
 
     private func recordWatchedVersions(_ count: Int) {
         for position in 0..<count {
-            if case .response(.atomic(let exists, let version)) = queue[position].result {
-                state.watched?.versions.append(version.watched(hasValue: exists == .integer(1)))
+            if case .response(.atomic(_, let version)) = queue[position].result {
+                state.watched?.versions.append(version)
             }
         }
     }

@@ -1,5 +1,5 @@
 import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 package import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
@@ -90,15 +90,20 @@ extension RedisConnection {
                 queue.append(pendingCommand.format, state.version)
                 node.pubSub.publish(
                     Array(arguments[2]), to: prefix + Array(arguments[1]), id, &node.context)
-            case .transaction(var transaction):
-                transaction.permissions = TransactionPermissions(
-                    user: caller.name, rights: caller.permissions)
-                if state.tracking != nil {
-                    transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
-                }
+            case .transaction(let transaction):
+                let transaction = onBehalfOfClient(transaction)
                 transactions[id.number] = transaction
                 queue.append(pendingCommand.format, state.version)
                 node.run(transaction, id)
+            case .flushDatabase:
+                queue.append(pendingCommand.format, state.version)
+                beginFlush(id, node: &node)
+            case .watch:
+                queue.append(
+                    pendingCommand.format, state.version,
+                    isLast: pendingCommand.sentCount == pendingCommand.requestCount,
+                    size: node.expectedBytes(arguments[index + 1]))
+                node.watch(Key(Array(arguments[index + 1])), id)
             default:
                 var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
                 if case .atomic(let key, let command) = request {
@@ -113,6 +118,17 @@ extension RedisConnection {
             }
         }
         return true
+    }
+
+    /// Returns the transaction with the client's rights and its tracking of keys.
+    func onBehalfOfClient(_ transaction: Transaction) -> Transaction {
+        var transaction = transaction
+        transaction.permissions = TransactionPermissions(
+            user: caller.name, rights: caller.permissions)
+        if state.tracking != nil {
+            transaction.tracking = state.cachesReply ? .readsAndWrites : .writes
+        }
+        return transaction
     }
 
     private func mustWaitForEarlierCommands(_ command: PendingCommand) -> Bool {
@@ -134,7 +150,6 @@ extension RedisConnection {
         switch requestKind {
         case .atomic(let atomicCommand, let position):
             return atomicRequest(atomicCommand, on: arguments[position], node)
-        case .watch: return atomicRequest(.watch, on: arguments[index + 1], node)
         case .set(let options):
             let value = arguments[options.valueIndex]
             return (
@@ -149,7 +164,8 @@ extension RedisConnection {
                     Key(Array(arguments[index * 2 + 1])), value: Array(value), .bytes, .never,
                     state.writeLevel), value.count
             )
-        case .flush, .transaction, .scan, .grep, .publish: return (.flush, 0)
+        case .flush, .flushDatabase, .watch, .transaction, .scan, .grep, .publish:
+            return (.flush, 0)
         case .get, .delete, .expire: break
         }
         let key = Key(Array(arguments[index + 1]))
@@ -196,6 +212,9 @@ extension RedisConnection {
         _ request: RequestID, _ node: inout Node
     ) {
         keyCollectors[request.number] = collector
+        if case .listing(let selection) = collector.goal {
+            return node.listAtQuorum(selection, prefixes: collector.prefixes, from: cursor, request)
+        }
         node.keyspaceQueries.scan(
             from: cursor, limit: limit, kind: collector.filter.kind,
             prefixes: collector.prefixes, coversMoved: collector.isScopedPage,
@@ -209,17 +228,15 @@ extension RedisConnection {
         guard var collector = keyCollectors.removeValue(forKey: number) else { return false }
         collector.add(page)
         guard collector.needsNextPage(after: page) else {
-            if var transaction = transactions[number] {
-                // Only FLUSHDB can work with a part of the keys, because it repeats.
-                guard !collector.isFull || transaction.isFlushRound else {
+            if case .listing(let selection) = collector.goal, var transaction = transactions[number]
+            {
+                guard !collector.isFull else {
                     let request = RequestID(session: id, number: number)
                     node.context.effects.append(
                         .reply(.failure(KeyCollector.replyTooLarge), request))
                     return true
                 }
-                let prefix = DatabaseKeyPrefix.prefix(collector.filter.database ?? 0)
-                transaction.keysByPattern[prefix + (collector.filter.pattern ?? [])] =
-                    collector.keys
+                transaction.listings[selection] = collector.keys
                 transactions[number] = transaction
                 node.run(transaction, RequestID(session: id, number: number))
                 return true
@@ -239,16 +256,9 @@ extension RedisConnection {
         return true
     }
 
-    /// Scans for the keys that match `pattern` on behalf of a transaction, which is rerun when the
-    /// scan completes. The pattern begins with the prefix of its database.
-    package func scanKeys(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
-        let isAllDatabases = pattern == Array(TransactionContext.otherDatabasesPattern.utf8)
-        let database = DatabaseKeyPrefix.number(of: pattern)
-        let unprefixed = DatabaseKeyPrefix.name(of: pattern, in: database)
-        let collector = KeyCollector(
-            KeyFilter(
-                pattern: unprefixed ?? pattern,
-                database: isAllDatabases || unprefixed == nil ? nil : database, isForScript: true))
+    /// Lists keys on behalf of a transaction, which is rerun when the listing is complete.
+    package func scanKeys(_ selection: KeySelection, for number: UInt64, node: inout Node) {
+        let collector = KeyCollector(KeyFilter(selection), goal: .listing(selection))
         requestPage(for: collector, from: 0, RequestID(session: id, number: number), &node)
     }
 
@@ -263,29 +273,6 @@ extension RedisConnection {
             .script(command.arguments[1], keys: [key.bytes], arguments: arguments))
         transactions[number] = script
         node.run(script, RequestID(session: id, number: number))
-        return true
-    }
-
-    /// Resubmits the transaction of request `number` if its response asks for it. Returns false if
-    /// the response is final.
-    func continueTransaction(_ response: Response, _ number: UInt64, node: inout Node) -> Bool {
-        guard var transaction = transactions[number] else { return false }
-        let request = RequestID(session: id, number: number)
-        switch response {
-        // FLUSHDB either needs another round of deletions, or has found that no other database has
-        // keys and can use FLUSHALL. A script can return the same replies, which then mean nothing.
-        case .atomic(TransactionContext.moreKeysReply, _) where transaction.isFlushRound:
-            transaction.keysByPattern = [:]
-            transactions[number] = transaction
-        case .atomic(TransactionContext.onlyDatabaseReply, _) where transaction.isFlushRound:
-            transactions[number] = nil
-            node.handle(.request(.flush, request, deadline: nil), at: node.now)
-            return true
-        default:
-            transactions[number] = nil
-            return false
-        }
-        node.run(transaction, request)
         return true
     }
 

@@ -57,6 +57,7 @@ package final class RedisConnection {
     @exclusivity(unchecked) var singleKeyScript: (number: UInt64, key: Key, command: AtomicCommand)?
     /// The keys that each running scan has collected, by request number.
     @exclusivity(unchecked) var keyCollectors: [UInt64: KeyCollector] = [:]
+    @exclusivity(unchecked) var databaseFlush: DatabaseFlush?
     @exclusivity(unchecked) var prefixedCommand = PrefixedCommand()
     /// The partial result of the oldest command, if only some of its keys have completed.
     @exclusivity(unchecked) var multiKeyResult = MultiKeyResult()
@@ -423,7 +424,7 @@ package final class RedisConnection {
         isClosing = true
         guard isBlocked || isMidCommand else { return }
         (pendingCommand, barrierRequest) = (nil, nil)
-        (transactions, keyCollectors) = ([:], [:])
+        (transactions, keyCollectors, databaseFlush) = ([:], [:], nil)
         queue.removeAll()
         node.handle(.sessionClosed(id), at: node.now)
     }

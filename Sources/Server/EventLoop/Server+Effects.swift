@@ -84,8 +84,8 @@ extension Server {
             guard let session = sessions[client] else { return }
             session.deliver(line: line)
             markDirty(session)
-        case .listKeys(let pattern, let id):
-            sessions[id.session]?.find(pattern, for: id.number, node: &node)
+        case .listKeys(let selection, let id):
+            sessions[id.session]?.find(selection, for: id.number, node: &node)
         case .listClients(let filter, let id): listClients(filter, to: id)
         case .disconnect(let filter, let id): disconnect(filter, for: id)
         case .datagram(let bytes, let address): sendDatagram(bytes, to: address)

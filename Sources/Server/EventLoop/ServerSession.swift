@@ -223,8 +223,8 @@ final class ServerSession {
 
     func deliver(line: [UInt8]) { resp?.deliver(line: line, output: &connection.output) }
 
-    func find(_ pattern: [UInt8], for number: UInt64, node: inout Node) {
-        resp?.scanKeys(pattern, for: number, node: &node)
+    func find(_ selection: KeySelection, for number: UInt64, node: inout Node) {
+        resp?.scanKeys(selection, for: number, node: &node)
     }
 
     func deliver(_ text: String, _ number: UInt64, node: inout Node) {

@@ -97,6 +97,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var allowsFastPath = true
     /// Whether Redis clients change the expiry of collections at level ONE, beside the writers.
     package private(set) var changesExpiries = false
+    /// Whether Redis clients write to numbered databases and flush them during the faults.
+    package private(set) var flushesDatabases = false
     /// The changes of the topology that an operator makes, as in one run in three.
     package private(set) var topologyScript: TopologyScript?
     /// Whether no clock is corrupted after a blackout while the other clocks could not outvote it.
@@ -161,6 +163,7 @@ package struct SimulationPlan: Sendable {
         guard revision >= 9 else { return }
         addRemovals(seed: seed)
         addUnsyncedLoss(seed: seed)
+        addDatabaseFlushes(seed: seed)
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -184,6 +187,12 @@ package struct SimulationPlan: Sendable {
     private mutating func addUnsyncedLoss(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 16 << 56)
         losesUnsyncedWrites = isPersistent && evictingMemory == nil && random.oneIn(2)
+    }
+
+    /// Adds FLUSHDB, except with eviction, which removes keys and can hide them from a listing.
+    private mutating func addDatabaseFlushes(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 17 << 56)
+        flushesDatabases = hasRedisClients && evictingMemory == nil && random.oneIn(2)
     }
 
     /// Adds followers.

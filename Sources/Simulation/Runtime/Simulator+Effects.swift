@@ -73,8 +73,14 @@ extension Simulator {
                 return reply(response, to: id, from: machine)
             }
             reply(response, id.number, on: link, from: process)
-        case .keys, .listKeys, .message, .invalidation, .monitorLine, .listClients, .disconnect:
-            break
+        case .keys(let page, let id):
+            guard let session = process.redisSession(id.session) else { return }
+            session.connection.deliver(
+                page, id.number, node: &process.node, output: &session.output)
+        case .listKeys(let selection, let id):
+            process.redisSession(id.session)?.connection
+                .scanKeys(selection, for: id.number, node: &process.node)
+        case .message, .invalidation, .monitorLine, .listClients, .disconnect: break
         case .datagram(let bytes, let address):
             send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
         case .keyring(let effect):

@@ -9,6 +9,9 @@ extension RedisWorkload {
             // Only the last clause of an error says whether the command may have been applied.
             let isDefinite = text.split(separator: ";").last?.hasPrefix(" nothing was ") == true
             if isDefinite { recordFailure(of: operation) }
+            if case .flushDatabase(let flush) = operation.purpose {
+                databases.endFlush(flush, hasSucceeded: false, at: tick())
+            }
             let isExpected = ["NOREPLICAS", "OOM", "CLUSTERDOWN", "ERR"].contains {
                 text.hasPrefix($0)
             }
@@ -45,6 +48,10 @@ extension RedisWorkload {
         case .read(let index, let number):
             collections[index].history.endRead(number, found: reply.numbers)
         case .flush: for index in collections.indices { collections[index].history.endFlush() }
+        case .create(let key): databases.acknowledgeWrite(of: key, at: tick())
+        case .find(let key, let time, let flush):
+            databases.checkRead(of: key, exists: reply != .null, invokedAt: time, after: flush)
+        case .flushDatabase(let flush): databases.endFlush(flush, hasSucceeded: true, at: tick())
         case .other: break
         }
         return nil
@@ -57,7 +64,7 @@ extension RedisWorkload {
             collections[index].history.endAdd(elements, wasApplied: false)
         case .remove(let index, let number):
             collections[index].history.endRemoval(number, found: [])
-        case .read, .flush, .other: break
+        case .read, .flush, .create, .find, .flushDatabase, .other: break
         }
     }
 

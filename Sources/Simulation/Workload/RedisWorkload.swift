@@ -10,6 +10,10 @@ struct RedisOperation {
         case remove(collection: Int, Int)
         case read(collection: Int, Int)
         case flush
+        /// The write of a key in a numbered database, a read of it, and a flush of such a database.
+        case create(key: Int)
+        case find(key: Int, time: Int, flush: Int?)
+        case flushDatabase(Int)
         /// An operation that is judged only by its effect on later reads and on the chunks.
         case other
     }
@@ -43,6 +47,8 @@ struct RedisWorkload {
     private let changesExpiries: Bool
     var registers = registerKeys.map { _ in LinearizabilityChecker() }
     var collections: [RedisCollection]
+    var usesDatabases: Bool
+    var databases = DatabaseFlushChecker()
     /// Logical time of the registers, advanced by every invocation and completion.
     private var eventIndex = 0
 
@@ -50,13 +56,15 @@ struct RedisWorkload {
         var random = SeededGenerator(seed: ~plan.seed)
         let evicts = plan.evictingMemory != nil
         (allowsEviction, fillsMemory) = (evicts, plan.fullMemory != nil)
-        changesExpiries = plan.changesExpiries
+        (changesExpiries, usesDatabases) = (plan.changesExpiries, plan.flushesDatabases)
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
         }
     }
 
-    static func owns(_ key: Key) -> Bool { key.bytes.starts(with: prefix.utf8) }
+    static func owns(_ key: Key) -> Bool {
+        key.bytes.starts(with: prefix.utf8) || DatabaseKeyPrefix.number(of: key.bytes) > 0
+    }
 
     /// Advances the logical time by two, as `LinearizabilityChecker` requires, and returns it.
     mutating func tick() -> Int {
@@ -68,6 +76,7 @@ struct RedisWorkload {
     mutating func pipeline(_ random: inout SeededGenerator) -> [RedisOperation] {
         if fillsMemory, random.oneIn(5) { return Self.ballast(&random) }
         if changesExpiries, random.oneIn(5) { return changeExpiry(&random) }
+        if usesDatabases, random.oneIn(4) { return useDatabase(&random) }
         var previousCalls: [Int: Int] = [:]
         return (0..<(random.oneIn(4) ? 4 : 1)).map { _ in
             guard random.oneIn(2) else {

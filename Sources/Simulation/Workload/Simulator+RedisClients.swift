@@ -149,6 +149,9 @@ extension Simulator {
         perform("read the registers") { redis.registers.indices.map { redis.read(register: $0) } }
         readCollections()
         violations += redis.registerViolations().map { "redis: \($0)" }
+        if redis.usesDatabases { perform("read the databases") { redis.readDatabases() } }
+        violations += redis.databases.violations.map { "redis: \($0)" }
+        redis.usesDatabases = false
         areClientsEnabled = true
         for client in redisClients { scheduleNextPipeline(of: client) }
         run(until: now + Self.second / 10)

@@ -37,10 +37,15 @@ extension Command {
         guard values.toggle("yes") else {
             return try await invocation.dryRun(&pages)
         }
+        let remaining = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
         try await invocation.cluster.use { client in
-            while !pages.isFinished, deletion.abortError == nil {
-                await deletion.run(try await pages.next(client), client)
-            }
+            try await deletion.run(&pages, client)
+            // The owners that replied may have been fewer than a quorum, and lagging behind.
+            guard deletion.failures.isEmpty, pages.gaps.missing.isEmpty,
+                deletion.level != .one, deletion.level != .localQuorum
+            else { return }
+            pages = remaining
+            try await deletion.run(&pages, client)
         }
         let outcome = pages.outcome(found: true)
         for message in outcome.messages { invocation.console.printMessage("grepvine: \(message)") }
@@ -90,6 +95,12 @@ struct BulkKeyDeleter {
         self.cluster = cluster
         self.level = level
         self.version = version
+    }
+
+    mutating func run(_ pages: inout KeyPager, _ client: Client) async throws {
+        while !pages.isFinished, abortError == nil {
+            await run(try await pages.next(client), client)
+        }
     }
 
     mutating func run(_ keys: [Key], _ client: Client) async {

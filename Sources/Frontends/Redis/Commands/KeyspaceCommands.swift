@@ -123,13 +123,7 @@ enum KeyspaceCommands {
                 ["SYNC", "ASYNC"].contains(String(argument: $0).uppercased())
             })
         else { return client.reply(&output) { $0.appendError(RESPArgumentError.syntax.text) } }
-        var requestKind = PendingCommand.RequestKind.flush
-        if onlyDatabase {
-            let command = [Array(TransactionContext.internalFlushCommand.utf8)]
-            var transaction = Transaction(.command(command))
-            transaction.database = client.state.database
-            requestKind = .transaction(transaction)
-        }
+        let requestKind: PendingCommand.RequestKind = onlyDatabase ? .flushDatabase : .flush
         client.submit(
             PendingCommand(requestKind, .commandReply, requestCount: 1, isBarrier: true), arguments,
             node: &node,

@@ -116,7 +116,7 @@ enum TransactionCommands {
         guard client.state.multiState == nil else {
             return rejectAndAbort(client, "ERR WATCH inside MULTI is not allowed", &output)
         }
-        var watch = client.state.watched ?? WatchState(flushCount: node.flushCount)
+        var watch = client.state.watched ?? WatchState()
         watch.bytes += arguments.dropFirst().reduce(0) { $0 + $1.count }
         guard watch.keys.count + arguments.count - 1 <= Transaction.maxKeys,
             watch.bytes <= WatchState.maxBytes
@@ -136,7 +136,7 @@ enum TransactionCommands {
     }
 
     /// Runs the queued commands. Commands on a single key run as one atomic command, which is
-    /// cheaper than a transaction.
+    /// cheaper than a transaction, unless it is a watched key without a record (rule C9).
     private static func execute(
         _ client: RedisCommandContext, _ multiState: MultiState, _ watched: WatchState?,
         _ arguments: RESPArguments, node: inout Node, output: inout IOBuffer
@@ -149,17 +149,15 @@ enum TransactionCommands {
         if let error = client.refusal(ofQueued: multiState.commands, node: &node) {
             return client.reply(&output) { $0.appendError(error) }
         }
-        // Abort unless WATCH obtained a version for every key and the versions can be trusted.
-        guard watched.map({ $0.versions.count == $0.keys.count }) ?? true,
-            watched?.mayHaveMissedFlush(currentFlushCount: node.flushCount) != true
-        else {
+        // Abort unless WATCH obtained a version for every key.
+        guard watched.map({ $0.versions.count == $0.keys.count }) ?? true else {
             return client.reply(&output) { $0.appendNullArray(client.state.version) }
         }
         guard !multiState.commands.isEmpty || watched != nil else {
             return client.reply(&output) { $0.appendArrayHeader(0) }
         }
         if let (key, atomicCommands) = singleKeyCommands(of: multiState),
-            watched.map({ $0.keys == [key] }) ?? true,
+            watched.map({ $0.keys == [key] && $0.versions[0].removalBound == nil }) ?? true,
             !client.state.needsOwnVersions || !atomicCommands.contains(where: \.mayWrite)
         {
             let condition = watched.map { AtomicCommand.Condition.hasVersion($0.versions[0]) }
@@ -173,13 +171,9 @@ enum TransactionCommands {
         }
         var transaction = Transaction(.commands(plan.dataCommands))
         transaction.database = client.state.database
-        for (key, version) in zip(watched?.keys ?? [], watched?.versions ?? []) {
-            // Abort if the key was watched twice and changed in between.
-            guard transaction.watched[key] ?? version == version else {
-                return client.reply(&output) { $0.appendNullArray(client.state.version) }
-            }
-            transaction.watched[key] = version
-        }
+        // The first WATCH of a key covers the later ones.
+        let versions = zip(watched?.keys ?? [], watched?.versions ?? [])
+        transaction.watched = Dictionary(versions) { first, _ in first }
         client.submit(
             PendingCommand(
                 .transaction(transaction), .exec(plan), requestCount: 1, isBarrier: true),

@@ -1,0 +1,87 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
+
+/// A FLUSHDB in progress, which lists its database page by page at QUORUM and deletes the keys in
+/// transactions (rule C8, design decision 0117).
+struct DatabaseFlush {
+    /// The request number of the command.
+    let number: UInt64
+    let selection: KeySelection
+    /// Where the listing continues; nil after its last page.
+    var cursor: UInt64? = 0
+    /// The listed keys that have not been deleted yet.
+    var keys: ArraySlice<Key> = []
+    /// The number of keys that the running transaction deletes; 0 while a page is being listed.
+    var deletingCount = 0
+    /// The most keys per transaction. A full node may have no room for a large commit record.
+    var batchSize = maxBatchSize
+    var hasDeleted = false
+
+    static let maxBatchSize = 2_000
+}
+
+extension RedisConnection {
+    /// Starts FLUSHDB. A single node without other databases runs FLUSHALL instead, which is faster
+    /// but also removes the jobs of all users.
+    func beginFlush(_ request: RequestID, node: inout Node) {
+        let mayFlushAll =
+            caller.permissions.isUnrestricted || caller.permissions.settable.covers(.all)
+        if state.database == 0, mayFlushAll, node.holdsOnlyDatabaseZero {
+            return node.handle(.request(.flush, request, deadline: nil), at: node.now)
+        }
+        let selection = KeySelection.all(database: state.database)
+        advance(DatabaseFlush(number: request.number, selection: selection), node: &node)
+    }
+
+    func continueFlush(with page: KeyspaceQueryResult, node: inout Node) {
+        guard var flush = databaseFlush.take() else { return }
+        let filter = KeyFilter(flush.selection)
+        flush.keys += page.keys.filter { filter.name(of: $0.bytes) != nil }
+        flush.cursor = page.cursor == 0 ? nil : page.cursor
+        advance(flush, node: &node)
+    }
+
+    /// Handles the response to a transaction, or the failure of a listing.
+    func continueFlush(after response: Response, node: inout Node) {
+        guard var flush = databaseFlush.take() else { return }
+        switch response {
+        case .atomic(.integer, _):
+            flush.keys.removeFirst(flush.deletingCount)
+            flush.batchSize = min(2 * flush.batchSize, DatabaseFlush.maxBatchSize)
+            flush.hasDeleted = true
+        case .failure(let failure)
+        where flush.deletingCount > 1 && failure.isDefinite
+            && (failure.code == .overloaded || failure.code == .tooLarge):
+            flush.batchSize = flush.deletingCount / 2
+        case .failure(let failure):
+            let isPartial = flush.hasDeleted || flush.deletingCount > 0 && !failure.isDefinite
+            let outcome: Failure.Outcome = isPartial ? .partial : .notApplied
+            return finish(flush, .failure(failure.with(outcome)), node: &node)
+        default: return finish(flush, response, node: &node)
+        }
+        advance(flush, node: &node)
+    }
+
+    /// Lists keys until there are enough for a transaction, and then starts it.
+    private func advance(_ flush: DatabaseFlush, node: inout Node) {
+        var flush = flush
+        let request = RequestID(session: id, number: flush.number)
+        if let cursor = flush.cursor, flush.keys.count < flush.batchSize {
+            flush.deletingCount = 0
+            databaseFlush = flush
+            let prefixes = KeyFilter(flush.selection).prefixes
+            return node.listAtQuorum(flush.selection, prefixes: prefixes, from: cursor, request)
+        }
+        let keys = flush.keys.prefix(flush.batchSize).map(\.bytes)
+        guard !keys.isEmpty else { return finish(flush, .atomic(.ok, .zero), node: &node) }
+        flush.deletingCount = keys.count
+        databaseFlush = flush
+        node.run(onBehalfOfClient(Transaction(.command([Array("del".utf8)] + keys))), request)
+    }
+
+    private func finish(_ flush: DatabaseFlush, _ response: Response, node: inout Node) {
+        node.context.effects.append(.reply(response, RequestID(session: id, number: flush.number)))
+    }
+}
