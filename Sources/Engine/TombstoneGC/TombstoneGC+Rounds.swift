@@ -73,6 +73,9 @@ extension TombstoneGC {
             context.clock.observe(message.limit, at: context.now.wall)
         {
             digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
+            joinedRounds[partition] = (
+                message.limit, context.now.instant + context.timeouts.operation
+            )
         }
         _ = context.send(HorizonAckMessage(digest), request, to: peer)
     }
@@ -132,6 +135,7 @@ extension TombstoneGC {
     /// Abandons rounds whose replies are overdue, and retries rounds whose wait for anti-entropy
     /// has ended.
     mutating func handleRoundTimeouts(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        requestOverdueResults(&context, replica)
         guard inProgressCount > 0 else { return }
         let due = rounds.filter { $0.value.deadline <= context.now.instant }.keys
         for partition in due.sorted(by: { $0.number < $1.number }) {
@@ -145,6 +149,24 @@ extension TombstoneGC {
             propose(partition, &context, &replica)
         }
         startRounds(&context, &replica)
+    }
+
+    /// Compares a partition with its other owners if the result of a round is overdue. They may
+    /// have purged, and would then start no further round. Anti-entropy brings their stable point.
+    private mutating func requestOverdueResults(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let overdue = joinedRounds.filter { $0.value.deadline <= context.now.instant }
+        for (partition, round) in overdue.sorted(by: { $0.key.number < $1.key.number }) {
+            joinedRounds[partition] = nil
+            guard replica.horizons[partition].stable < round.limit, context.isOwner(of: partition)
+            else { continue }
+            // An unreachable owner is compared with when it returns.
+            for owner in context.topology?.owners(of: partition) ?? []
+            where context.isReachable(owner) {
+                context.markDirty(partition, at: owner)
+            }
+        }
     }
 
     /// Abandons the rounds of partitions whose owners have changed, and forgets former members.

@@ -38,6 +38,8 @@ struct TombstoneGC {
     }
 
     var rounds: [Partition: Round] = [:]
+    /// The limits of the rounds that this node has joined, and when their results are overdue.
+    var joinedRounds: [Partition: (limit: HybridTimestamp, deadline: Instant)] = [:]
     var poll: WatermarkPoll?
     /// Partitions waiting for a GC round that purges their tombstones up to the timestamp `limit`.
     /// The last element goes next.

@@ -113,3 +113,33 @@ struct TombstoneGCTests {
         #expect(try client.value("GET k") == .null)
     }
 }
+
+@Suite("Tombstone GC on three nodes")
+struct LostPurgeResultTests {
+    @Test("an owner that misses the result of a round purges without a scheduled comparison (T4)")
+    func lostResult() {
+        let cluster = ThreeNodeCluster {
+            ($0.repair.interval, $0.timeouts.operation) = (.seconds(600), .milliseconds(500))
+        }
+        _ = cluster.call([["SET", "k", "v"]])
+        _ = cluster.call([["DEL", "k"]])
+        cluster.run(for: .seconds(2))
+        let (partition, limit) = (
+            Partition(of: Key("k")), HybridTimestamp(cluster.nodes[1].now.wall)
+        )
+        let (proposal, coordinator) = (HorizonProposeMessage(partition, limit), cluster.nodes[1])
+        for test in [cluster.nodes[0], cluster.nodes[2]] {
+            let header = FrameHeader(kind: HorizonProposeMessage.kind.rawValue, requestID: 1)
+            proposal.encoded().withUnsafeBytes {
+                test.node.handle(.frame(header, body: $0, from: coordinator.node.id), at: test.now)
+            }
+        }
+        _ = coordinator.node.replica.joinPurgeRound(for: partition, upTo: limit)
+        for test in cluster.nodes[1...] {
+            test.node.withReplica { $0.completePurgeRound(partition, upTo: limit, &$1) }
+        }
+        #expect(cluster.nodes.map { $0.node.store.statistics.tombstones } == [1, 0, 0])
+        cluster.run(for: .seconds(3))
+        #expect(cluster.nodes.map { $0.node.store.statistics.tombstones } == [0, 0, 0])
+    }
+}
