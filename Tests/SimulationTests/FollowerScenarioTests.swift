@@ -89,6 +89,21 @@ struct FollowerScenarioTests {
         #expect(found != nil)
     }
 
+    @Test("the simulator detects a feed that trusts the clocks after they have moved back")
+    func findsClockedWitnesses() {
+        var options = SimulationOptions()
+        options.plantedBug = .clockedWitnesses
+        let seeds = (1...1000 as ClosedRange<UInt64>).filter {
+            SimulationPlan(seed: $0).rewindsClocks
+        }
+        let found = ([46] + seeds).first { seed in
+            Simulation.run(seed: seed, options: options).violations.contains {
+                $0.hasPrefix("follower") && $0.contains("missed")
+            }
+        }
+        #expect(found != nil)
+    }
+
     @Test("plans of earlier revisions have no followers")
     func earlierRevisions() {
         #expect(!(1...50).contains { SimulationPlan(seed: $0, revision: 7).hasFollowers })

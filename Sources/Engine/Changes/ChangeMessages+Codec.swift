@@ -82,17 +82,15 @@ extension JournalBatchMessage: DecodablePeerMessage {
         var body = ByteWriter(capacity: 64 + 96 * entries.count)
         body.write(number)
         body.write(status.rawValue)
-        body.write(flags: followsHole, isAtHead, coverage != nil, isInSync)
+        body.write(flags: followsHole, isAtHead, coverage != nil)
         body.write(reached)
-        body.write(time: reachedTime)
         body.write(oldest)
-        body.write(time: oldestTime)
+        body.write(instant: sentAt)
         coverage?.write(to: &body)
         body.write(UInt32(entries.count))
         var hits = HitList()
         for entry in entries {
             body.write(entry.next)
-            body.write(time: entry.time)
             entry.content.write(to: &body, &hits)
         }
         if !hits.isEmpty { hits.write(to: &body) }
@@ -103,17 +101,17 @@ extension JournalBatchMessage: DecodablePeerMessage {
         var reader = ByteReader(Array(body))
         guard let number = reader.readUInt64(),
             let status = reader.readUInt8().flatMap(Status.init(rawValue:)),
-            let flags = reader.readUInt8(), flags < 16, let reached = reader.readPosition(),
-            let reachedTime = reader.readTime(), let oldest = reader.readUInt64(),
-            let oldestTime = reader.readTime()
+            let flags = reader.readUInt8(), flags < 8, let reached = reader.readPosition(),
+            let oldest = reader.readUInt64(),
+            let sentAt = reader.readInstant()
         else { return nil }
         let coverage = flags & 4 == 0 ? nil : JournalCoverage(reading: &reader)
         guard flags & 4 == 0 || coverage != nil, let entries = Self.readEntries(&reader, of: body)
         else { return nil }
         self.init(
             number: number, status: status, followsHole: flags & 1 != 0, entries: entries,
-            reached: reached, reachedTime: reachedTime, isAtHead: flags & 2 != 0, oldest: oldest,
-            oldestTime: oldestTime, coverage: coverage, isInSync: flags & 8 != 0)
+            reached: reached, isAtHead: flags & 2 != 0, oldest: oldest,
+            sentAt: sentAt, coverage: coverage)
     }
 
     /// Reads the entries, and the list of their hits that ends the body.
@@ -123,8 +121,7 @@ extension JournalBatchMessage: DecodablePeerMessage {
         guard let count = reader.readUInt32() else { return nil }
         var (entries, hitIndexes): ([Entry], [Int]) = ([], [])
         for _ in 0..<count {
-            guard let next = reader.readUInt64(), let time = reader.readTime(),
-                let tag = reader.readUInt8()
+            guard let next = reader.readUInt64(), let tag = reader.readUInt8()
             else { return nil }
             // A hit replaces its placeholder below.
             if tag == Entry.Content.hitTag { hitIndexes.append(entries.count) }
@@ -132,7 +129,7 @@ extension JournalBatchMessage: DecodablePeerMessage {
                 let content = tag == Entry.Content.hitTag
                     ? .flush(.zero) : Entry.Content(tag, reading: &reader)
             else { return nil }
-            entries.append(Entry(next: next, time: time, content: content))
+            entries.append(Entry(next: next, content: content))
         }
         guard !hitIndexes.isEmpty else { return reader.remaining == 0 ? entries : nil }
         let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
@@ -183,14 +180,19 @@ extension JournalInspectMessage: DecodablePeerMessage {
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 16 + 32 * keys.count)
         body.write(position ?? JournalPosition(journal: 0, offset: 0))
+        body.write(firstOffset, priorClock.rawValue)
         for key in keys { body.write(uint16Prefixed: key.bytes) }
         return body.bytes
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard let position = reader.readPosition() else { return nil }
-        self.init(position: position.journal == 0 ? nil : position, keys: [])
+        guard let position = reader.readPosition(), let first = reader.readUInt64(),
+            let clock = reader.readUInt64()
+        else { return nil }
+        self.init(
+            position: position.journal == 0 ? nil : position, firstOffset: first,
+            priorClock: HybridTimestamp(rawValue: clock), keys: [])
         while reader.remaining > 0 {
             guard keys.count < Self.maxKeys, let key = reader.readKey() else { return nil }
             keys.append(key)
@@ -205,8 +207,9 @@ extension JournalInspectReply: DecodablePeerMessage {
         var body = ByteWriter(capacity: 43 * items.count)
         for item in items {
             body.write(
-                flags: item.isUnread, item.isExpiryUnread, item.state != nil, item.isInJournal)
-            body.write(time: item.floor)
+                flags: item.isUnread, item.isExpiryUnread, item.state != nil, item.wasJournaled,
+                item.wasExpiryJournaled)
+            body.write(instant: item.floor ?? .start)
             body.write(item.stablePoint.rawValue)
             item.state?.write(to: &body)
         }
@@ -217,15 +220,65 @@ extension JournalInspectReply: DecodablePeerMessage {
         var reader = ByteReader(Array(body))
         self.init(items: [])
         while let flags = reader.readUInt8() {
-            guard flags < 16, let floor = reader.readTime(), let stable = reader.readUInt64()
+            guard flags < 32, let floor = reader.readInstant(), let stable = reader.readUInt64()
             else { return nil }
             let state = flags & 4 == 0 ? nil : ChangedState(reading: &reader)
             guard flags & 4 == 0 || state != nil else { return nil }
             items.append(
                 Item(
                     state: state, isUnread: flags & 1 != 0, isExpiryUnread: flags & 2 != 0,
-                    isInJournal: flags & 8 != 0, floor: floor.unlessZero,
+                    wasJournaled: flags & 8 != 0, wasExpiryJournaled: flags & 16 != 0,
+                    floor: floor == .start ? nil : floor,
                     stablePoint: HybridTimestamp(rawValue: stable)))
+        }
+    }
+}
+
+extension JournalProbeMessage: DecodablePeerMessage {
+    static let kind = PeerMessageKind.journalProbe
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 136)
+        partitions.write(to: &body)
+        body.write(instant: enteredAt)
+        return body.bytes
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let partitions = PartitionSet(reading: &reader), let time = reader.readInstant(),
+            reader.remaining == 0
+        else { return nil }
+        self.init(partitions: partitions, enteredAt: time)
+    }
+}
+
+extension JournalProbeReply: DecodablePeerMessage {
+    static let kind = PeerMessageKind.journalProbeReply
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 152 + 144 * matches.count)
+        body.write(head)
+        body.write(instant: coverageVersion)
+        settled.write(to: &body)
+        for (node, partitions) in matches.sorted(by: { $0.key < $1.key }) {
+            body.write(node.high, node.low)
+            partitions.write(to: &body)
+        }
+        return body.bytes
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let head = reader.readPosition(), let version = reader.readInstant(),
+            let settled = PartitionSet(reading: &reader)
+        else { return nil }
+        self.init(head: head, coverageVersion: version, settled: settled)
+        while reader.remaining > 0 {
+            guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+                let partitions = PartitionSet(reading: &reader)
+            else { return nil }
+            matches[NodeID(high: high, low: low)] = partitions
         }
     }
 }
@@ -253,25 +306,34 @@ extension ChangedState {
 extension JournalCoverage {
     /// Writes runs of partitions that have equal intervals.
     fileprivate func write(to body: inout ByteWriter) {
+        body.write(instant: version)
         var rest = intervals[...]
         while let interval = rest.first {
             let count = rest.prefix { $0 == interval }.count
             body.write(UInt16(count))
-            body.write(time: interval?.floor)
-            body.write(time: interval?.end)
+            body.write(instant: interval?.floor ?? .start)
+            body.write(interval?.takeover?.epoch ?? 0)
+            body.write(UInt8(clamping: interval?.takeover?.intersection ?? 0))
+            body.write(interval?.end?.epoch ?? 0, interval?.end?.offset ?? 0)
             rest = rest.dropFirst(count)
         }
     }
 
     fileprivate init?(reading reader: inout ByteReader) {
-        self.init(intervals: [])
+        guard let version = reader.readInstant() else { return nil }
+        self.init(version: version, intervals: [])
         while intervals.count < Partition.count {
             guard let count = reader.readUInt16().map(Int.init),
                 (1...Partition.count - intervals.count).contains(count),
-                let floor = reader.readTime(), let end = reader.readTime()
+                let floor = reader.readInstant(), let first = reader.readUInt64(),
+                let intersection = reader.readUInt8(), let last = reader.readUInt64(),
+                let offset = reader.readUInt64()
             else { return nil }
-            let interval = floor.unlessZero.map { Interval(floor: $0, end: end.unlessZero) }
-            intervals += repeatElement(interval, count: count)
+            let interval = Interval(
+                floor: floor,
+                takeover: first == 0 ? nil : .init(epoch: first, intersection: Int(intersection)),
+                end: last == 0 ? nil : .init(epoch: last, offset: offset))
+            intervals += repeatElement(floor == .start ? nil : interval, count: count)
         }
     }
 }
@@ -283,11 +345,14 @@ extension WallTime {
 
 extension ByteWriter {
     fileprivate mutating func write(
-        flags first: Bool, _ second: Bool, _ third: Bool, _ fourth: Bool = false
+        flags first: Bool, _ second: Bool, _ third: Bool, _ fourth: Bool = false,
+        _ fifth: Bool = false
     ) {
-        let low = UInt8(first ? 1 : 0) | UInt8(second ? 2 : 0)
-        write(low | UInt8(third ? 4 : 0) | UInt8(fourth ? 8 : 0))
+        let low = UInt8(first ? 1 : 0) | UInt8(second ? 2 : 0) | UInt8(third ? 4 : 0)
+        write(low | UInt8(fourth ? 8 : 0) | UInt8(fifth ? 16 : 0))
     }
+
+    mutating func write(instant: Instant) { write(UInt64(bitPattern: instant.nanoseconds)) }
 
     fileprivate mutating func write(_ position: JournalPosition) {
         write(position.journal, position.offset)
@@ -306,6 +371,10 @@ extension ByteReader {
 
     fileprivate mutating func readTime() -> WallTime? {
         readUInt64().map { WallTime(milliseconds: Int64(bitPattern: $0)) }
+    }
+
+    mutating func readInstant() -> Instant? {
+        readUInt64().map { Instant(nanoseconds: Int64(bitPattern: $0)) }
     }
 
     fileprivate mutating func readKey() -> Key? {

@@ -24,6 +24,18 @@ extension JournalInspectMessage {
     }
 }
 
+extension JournalProbeMessage {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        let verified = node.antiEntropy.peerStates.mapValues(\.verifiedAt)
+        guard let reply = node.journalService.probe(self, verified, node.context, node.replica)
+        else { return }
+        _ = node.context.send(reply, envelope.request, to: envelope.sender)
+        if node.journalService.takeDueComparison(for: self, node.context) {
+            node.antiEntropy.compareNow(&node.context)
+        }
+    }
+}
+
 extension JournalActivationMessage {
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.journalService.activate(for: remaining, &node.context, &node.replica)
@@ -35,6 +47,12 @@ extension JournalActivationMessage {
 extension JournalBatchMessage {
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.feeds.recipient(of: envelope.request)?.receive(self, envelope, &node.context)
+    }
+}
+
+extension JournalProbeReply {
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.feeds.recipient(of: envelope.request)?.receive(self, envelope)
     }
 }
 

@@ -4,8 +4,11 @@ import GrepvineDistCore
 //
 // The coordinator sends each with `context.send(message, id, to: member)`, where the member may be
 // its own node: the message then travels as a `ComponentEvent`. The request ID names the
-// subscription or the inspection, and the owner's replies echo it. Any message may be lost,
-// duplicated or reordered.
+// subscription, the inspection or the probe, and the owner's replies echo it. Any message may be
+// lost, duplicated or reordered.
+//
+// An `Instant` is on the owner's monotonic clock, and is compared only with others of the same
+// journal.
 
 /// A position in one node's journal.
 struct JournalPosition: Hashable {
@@ -115,9 +118,6 @@ struct JournalBatchMessage: Equatable {
 
         /// The offset at which a reader continues after this entry.
         var next: UInt64
-        /// The cluster time at which the owner stored the change. Every change that it stored
-        /// before that time precedes `next`.
-        var time: WallTime
         var content: Content
     }
 
@@ -130,33 +130,45 @@ struct JournalBatchMessage: Equatable {
     var entries: [Entry] = []
     /// The position after this batch, which is at least `next` of the last entry.
     var reached = JournalPosition(journal: 0, offset: 0)
-    /// A cluster time such that every change that the owner stored earlier precedes `reached`.
-    var reachedTime = WallTime(milliseconds: 0)
     /// Whether `reached` was the end of the journal at some moment since the subscription began,
     /// and the subscription has not fallen behind since.
     var isAtHead = false
     /// The offset of the oldest entry that the journal has.
     var oldest: UInt64 = 0
-    /// The cluster time after which the journal has every stored change: the time of its
-    /// activation, or of the last entry that was trimmed. It includes no clock tolerance.
-    var oldestTime = WallTime(milliseconds: 0)
+    var sentAt = Instant.start
     /// The coverage of the partitions, in batch 0 and within a `progressInterval` of a change.
     var coverage: JournalCoverage?
-    /// Whether the owner has every acknowledged write of its partitions, as far as it knows.
-    var isInSync = false
 }
 
-/// The time for which a journal has recorded everything that its node stored in each partition.
+/// The period in which a journal has recorded everything that its node stored in each partition.
 /// Trimming is not taken into account.
 struct JournalCoverage: Equatable {
     struct Interval: Equatable {
-        /// The cluster time, plus the clock tolerance, of the activation or of the last bulk copy
-        /// into the partition.
-        var floor: WallTime
-        /// The cluster time at which the node gave up the partition; nil while it is an owner.
-        var end: WallTime?
+        /// The moment at which a move made the node an owner.
+        struct Takeover: Equatable {
+            var epoch: UInt64
+            /// The number of the previous owners that include a member of every quorum.
+            var intersection: Int
+        }
+
+        /// The moment at which the node gave up the partition.
+        struct End: Equatable {
+            /// The last epoch in which the node knew itself to be an owner.
+            var epoch: UInt64
+            /// The head of the journal.
+            var offset: UInt64
+        }
+
+        /// The `version` of the first coverage with this interval. A bulk copy begins a new one.
+        var floor: Instant
+        /// Nil if the interval began after the node had become an owner.
+        var takeover: Takeover?
+        /// Nil while the node is an owner.
+        var end: End?
     }
 
+    /// The time of the last change. Each change increases it.
+    var version = Instant.start
     /// The intervals by partition number. A partition has none while it is being recovered, or if
     /// the node has not owned it since the activation.
     var intervals = [Interval?](repeating: nil, count: Partition.count)
@@ -174,6 +186,10 @@ struct JournalInspectMessage: Equatable {
 
     /// The reader's position in the receiver's journal; nil if it has none.
     var position: JournalPosition?
+    /// The offset from which the reader has read without a hole, and an upper bound on the versions
+    /// that the receiver had stored before it.
+    var firstOffset: UInt64 = 0
+    var priorClock = HybridTimestamp(rawValue: 0)
     var keys: [Key]
 }
 
@@ -187,12 +203,15 @@ struct JournalInspectReply: Equatable {
         var isUnread = false
         /// Whether the journal has an expiry of the key at or after the position.
         var isExpiryUnread = false
-        /// Whether the journal still has the write or the delete that produced `state`.
-        var isInJournal = false
+        /// Whether the write or the delete that produced `state` is known to have been journaled at
+        /// or after `firstOffset`.
+        var wasJournaled = false
+        /// The same for the expiry of `state`. It may be left false if `wasJournaled` is true.
+        var wasExpiryJournaled = false
         /// The partition's floor; see `JournalCoverage`. It is nil if the partition has no interval
         /// or the journal does not contain the position. The reply then does not show that the
         /// reader has any version.
-        var floor: WallTime?
+        var floor: Instant?
         /// The partition's stable point. A version up to it of which the owner has no record was
         /// flushed, or deleted and purged (rule T4). It is 0 if the key may have been evicted.
         var stablePoint = HybridTimestamp(rawValue: 0)
@@ -200,6 +219,26 @@ struct JournalInspectReply: Equatable {
 
     /// One item for each key of the request, in the same order.
     var items: [Item]
+}
+
+/// Asks an owner for the end of its journal, and for the evidence that can make it a witness of
+/// some partitions (rule F4). The owner replies at once, unless its journal is off.
+struct JournalProbeMessage: Equatable {
+    var partitions = PartitionSet()
+    /// The end of the reader's last hole in the receiver's journal.
+    var enteredAt = Instant.start
+}
+
+/// The reply to a `JournalProbeMessage`. The evidence for a partition counts from its floor or from
+/// `enteredAt`, whichever is later.
+struct JournalProbeReply: Equatable {
+    var head: JournalPosition
+    var coverageVersion: Instant
+    /// The partitions in which every write that was in flight then has been acknowledged or has
+    /// timed out.
+    var settled = PartitionSet()
+    /// For other owners, the partitions in which anti-entropy has since found equal records.
+    var matches: [NodeID: PartitionSet] = [:]
 }
 
 /// Keeps the receiver's journal active. An owner with subscriptions sends it to all peers, and any

@@ -105,6 +105,9 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case journalInspectReply = 108
     /// Keeps a peer's journal active.
     case journalActivation = 109
+    /// Requests the end of an owner's journal, and the evidence that can make it a witness.
+    case journalProbe = 118
+    case journalProbeReply = 119
     /// Requests one of the reports that make up the status of a member.
     case statusQuery = 110
     case statusReply = 111
@@ -197,6 +200,8 @@ extension PeerMessageKind {
         case .journalInspect: JournalInspectMessage.self
         case .journalInspectReply: JournalInspectReply.self
         case .journalActivation: JournalActivationMessage.self
+        case .journalProbe: JournalProbeMessage.self
+        case .journalProbeReply: JournalProbeReply.self
         case .statusQuery: StatusQueryMessage.self
         case .statusReply: StatusReplyMessage.self
         case .jobNotice: JobNotice.self

@@ -113,6 +113,10 @@ package struct SimulationPlan: Sendable {
     /// in a quarter of the runs with followers.
     package private(set) var journalMemory: Int?
 
+    /// Whether all clocks move back by seconds during each blackout. Set in a third of the runs
+    /// that have followers and blackouts.
+    package private(set) var rewindsClocks = false
+
     /// The number of machines, including those that start later.
     var machineCount: Int { nodes + (topologyScript?.spares ?? 0) }
 
@@ -164,6 +168,7 @@ package struct SimulationPlan: Sendable {
         addRemovals(seed: seed)
         addUnsyncedLoss(seed: seed)
         addDatabaseFlushes(seed: seed)
+        addClockRewinds(seed: seed)
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -193,6 +198,13 @@ package struct SimulationPlan: Sendable {
     private mutating func addDatabaseFlushes(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 17 << 56)
         flushesDatabases = hasRedisClients && evictingMemory == nil && random.oneIn(2)
+    }
+
+    /// Moves the cluster time back while the followers' journals are lost.
+    private mutating func addClockRewinds(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 18 << 56)
+        guard hasFollowers, isPersistent, random.oneIn(3) else { return }
+        (rewindsClocks, hasLargeClockSkew) = (true, true)
     }
 
     /// Adds followers.

@@ -166,6 +166,14 @@ extension Simulator {
         return .nothing
     }
 
+    /// Sets all clocks to one time, which is some seconds further behind after each blackout.
+    func rewindClocks() {
+        let behind = Int64(min(blackouts, 2)) * 5_000 - Int64.random(in: 0...2_000, using: &random)
+        for machine in machines { machine.setClock(ahead: .milliseconds(-behind)) }
+        log { "all clocks are \(behind) ms behind" }
+        count("blackout that moves the clocks back")
+    }
+
     /// Makes one clock drift, or offsets it by up to three days, until the fault is healed.
     private func corruptClock(_ machine: SimulatedMachine) -> FaultScheduleState.HealAction {
         // The choices are drawn even if the clock is spared, so that later draws stay the same.

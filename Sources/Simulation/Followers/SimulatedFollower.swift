@@ -24,6 +24,9 @@ final class SimulatedFollower {
     /// The machines whose journals do not reach back to the start of the copy: they have been down
     /// since, or were still recovering or had no journal then.
     var machinesWithoutHistory: Set<Int> = []
+    /// The machines whose history the follower cannot rely on: they did not answer at its start, or
+    /// had no journal when the topology changed.
+    var unprovenMachines: Set<Int> = []
 
     init(
         number: Int, query: ChangeQuery, maxThinkTime: Int64, maxUptime: Int64, maxAbsence: Int64

@@ -16,6 +16,10 @@ extension Simulator {
             follower.firstCall = calls.count
             let late = machinesInService.filter { $0.process?.node.store.keyChanges.journal == nil }
             follower.machinesWithoutHistory.formUnion(late.map(\.index))
+            let process = machines[connection.machine].process
+            let unbroken = process?.node.unbrokenSources(ofStream: batch.stream) ?? []
+            follower.unprovenMachines = Set(
+                machinesInService.filter { !unbroken.contains($0.id) }.map(\.index))
         }
         connection.stream = batch.stream
         var count = 0
@@ -113,19 +117,25 @@ extension Simulator {
         let follower = followers[connection.follower]
         count("gap in a feed: \(gap.reason)")
         let fewestOwners = topologies.fewestOwners ?? min(plan.nodes, plan.replicas)
-        // A journal covers only the last time that its node has owned a partition.
-        let formerOwners = plan.topologyScript?.mayReturnPartitions == true ? 1 : 0
+        let reset = machines.filter {
+            $0.process?.node.metrics.tombstoneGC.partitionResets ?? 0 > 0
+        }
+        let lacking = follower.machinesWithoutHistory.union(follower.unprovenMachines)
+            .union(reset.map(\.index))
+        // A journal covers only the last time that its node has owned a partition, and a last
+        // witness cannot hand a partition over alone.
+        let mayLoseByMove = plan.topologyScript.map { $0.mayReturnPartitions || !lacking.isEmpty }
         let isPossible =
             switch gap.reason {
             case .trimmed: plan.journalMemory != nil
-            case .lost: follower.machinesWithoutHistory.count + formerOwners >= fewestOwners
+            case .lost: lacking.count + (mayLoseByMove == true ? 1 : 0) >= fewestOwners
             case .unsearched: connection.isExposedToFaults && connection.isListing
             }
         guard !isPossible else { return }
         reportViolation(
             by: follower,
             "got a needless gap: \(gap.reason) in \(gap.partitions) partitions, without the history"
-                + " of \(follower.machinesWithoutHistory.sorted())")
+                + " of \(lacking.sorted())")
     }
 
     static func summary(_ event: ChangeEvent) -> String {

@@ -104,6 +104,7 @@ extension Simulator {
         else { return }
         log { "blackout" }
         blackouts += 1
+        if plan.rewindsClocks { rewindClocks() }
         for machine in machines where machine.process != nil {
             crash(machine.index)
             if plan.isSynced { machine.wal?.losePower(&random) }

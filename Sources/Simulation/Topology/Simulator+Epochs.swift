@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineStorage
 
 /// Follows the topologies that nodes adopt, and provokes races with the moves of busy keys.
 extension Simulator {
@@ -15,6 +16,9 @@ extension Simulator {
         else { return }
         checkHistory(of: machine, process, in: new)
         process.epoch = new.epoch
+        if process.node.store.keyChanges.journal == nil, new.plan != nil {
+            for follower in followers { follower.unprovenMachines.insert(machine.index) }
+        }
         log { "\(machine.name) adopts epoch \(new.epoch)" }
         let old = topologies.latest
         if !topologies.record(new) {

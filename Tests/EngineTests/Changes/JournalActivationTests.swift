@@ -13,8 +13,9 @@ struct JournalActivationTests {
     }
 
     private func interval(of key: Key, on test: TestNode) -> JournalCoverage.Interval? {
-        test.node.journalService.journal?.interval(
-            of: Partition(of: key), test.node.context, test.node.replica)
+        var journal = test.node.journalService.journal
+        journal?.updateCoverage(test.node.context, test.node.replica)
+        return journal?.coverage[Partition(of: key)]
     }
 
     /// Replaces the states that the node has from starting alone, so that recovery needs its peers.
@@ -81,6 +82,7 @@ struct JournalActivationTests {
         reader.send(JournalActivationMessage(remaining: .seconds(60)))
         cluster.delayed = nil
         cluster.run(for: .milliseconds(700))
+        let floor = try #require(interval(of: "b", on: owner)?.floor)
         cluster.store("a", on: [1, 2])
         try resetPartitionStates(on: owner)
         owner.change { $0.withReplica { $0.markDataLost(Partition(of: Key("a")), &$1) } }
@@ -88,8 +90,8 @@ struct JournalActivationTests {
         _ = cluster.exchange()
         #expect(cluster.value(of: "a", at: 0) == "v")
         #expect(owner.samples["journal_entries_total"] == "0")
-        #expect(interval(of: "a", on: owner)?.floor == owner.now.wall + VersionClock.tolerance)
-        #expect(interval(of: "b", on: owner)?.floor == TestNode.start + VersionClock.tolerance)
+        #expect(interval(of: "a", on: owner)?.floor ?? .start >= owner.now.instant)
+        #expect(interval(of: "b", on: owner)?.floor == floor && floor < owner.now.instant)
     }
 
     @Test("a purge that a recovering replica has missed raises the floor, even if it is empty")
@@ -107,18 +109,20 @@ struct JournalActivationTests {
             _ = node.withReplica { $0.adoptHorizon(horizon, of: partition, &$1) }
             node.replica.partitions = states
         }
-        #expect(interval(of: "a", on: owner)?.floor == owner.now.wall + VersionClock.tolerance)
+        #expect(interval(of: "a", on: owner)?.floor ?? .start >= owner.now.instant)
     }
 
     @Test("the coverage of a partition ends when the node gives it up")
-    func givenUp() {
+    func givenUp() throws {
         let reader = JournalReader()
         let partition = Partition(of: Key("a"))
-        let floor = TestNode.start + VersionClock.tolerance
-        #expect(reader.subscribe()?.coverage?[partition] == .init(floor: floor))
+        let floor = try #require(reader.subscribe()?.coverage?[partition]?.floor)
+        reader.write("a")
         reader.advance(.milliseconds(100))
-        let (topology, end) = (reader.cluster.topology(ownedBy: [1, 2]), reader.owner.now.wall)
+        let topology = reader.cluster.topology(ownedBy: [1, 2])
+        let end = JournalCoverage.Interval.End(epoch: 2, offset: 1)
         reader.owner.change { $0.adopt(topology) }
+        reader.advance(.milliseconds(500))
         reader.grant()
         reader.advance(.milliseconds(500))
         #expect(reader.batches[1]?.last?.coverage?[partition] == .init(floor: floor, end: end))

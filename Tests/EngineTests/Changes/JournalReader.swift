@@ -58,8 +58,15 @@ final class JournalReader {
         return (batches[id] ?? []).dropFirst(first).flatMap(\.entries).map(\.content)
     }
 
-    func inspect(_ keys: [Key], from position: JournalPosition?) -> [JournalInspectReply.Item] {
-        send(JournalInspectMessage(position: position, keys: keys))
+    /// - Parameter enteredAt: The reader's first offset, if it began after all writes.
+    func inspect(_ keys: [Key], from position: JournalPosition?, enteredAt: UInt64? = nil)
+        -> [JournalInspectReply.Item]
+    {
+        var message = JournalInspectMessage(position: position, keys: keys)
+        if let enteredAt {
+            (message.firstOffset, message.priorClock) = (enteredAt, owner.node.context.clock.latest)
+        }
+        send(message)
         return inspected.take()?.items ?? []
     }
 

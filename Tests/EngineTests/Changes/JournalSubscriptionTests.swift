@@ -152,20 +152,6 @@ struct JournalSubscriptionTests {
         #expect(reader.batches[1]?.map(\.entries.count) == [0, 600, 1])
     }
 
-    @Test("the first batch after a pause of the process does not claim to be in sync")
-    func pause() {
-        let reader = JournalReader()
-        let owner = reader.owner
-        #expect(reader.subscribe()?.isInSync == true)
-        reader.grant()
-        reader.write("a")
-        let later = MonotonicAndWallTime(
-            instant: owner.now.instant + .seconds(2), wall: owner.now.wall + .seconds(2))
-        owner.node.handle(.wake, at: later)
-        reader.advance(.zero)
-        #expect(reader.batches[1]?.map(\.isInSync) == [true, false])
-    }
-
     @Test("only the latest version is read, also of a partition that has moved away")
     func movedAway() {
         let reader = JournalReader()
@@ -250,8 +236,11 @@ struct JournalSubscriptionTests {
         #expect(items.map(\.state?.kind) == [.set, .expire, .delete, nil])
         #expect(items.map(\.isUnread) == [false, false, true, false])
         #expect(items.map(\.isExpiryUnread) == [false, true, false, false])
-        #expect(items.map(\.isInJournal) == [false, true, true, false])
-        #expect(items.allSatisfy { $0.floor == first.oldestTime + VersionClock.tolerance })
+        #expect(items.map(\.wasJournaled) == [false, true, true, false])
+        #expect(items.allSatisfy { $0.floor == first.coverage?.version })
+        // A reader that began after the write has been given only the expiry.
+        let late = reader.inspect(["read"], from: position, enteredAt: 1)
+        #expect(late.map(\.wasJournaled) == [false] && late.map(\.wasExpiryJournaled) == [true])
         let unknown = reader.inspect(["read"], from: JournalPosition(journal: 2, offset: 1))
         #expect(unknown.map(\.isUnread) == [true] && unknown[0].floor == nil)
     }

@@ -132,6 +132,11 @@ final class FeedCluster {
         reconnect(index)
     }
 
+    /// Moves the wall clocks of all nodes.
+    func stepClocks(by step: Duration) {
+        for test in nodes { test.setWall(test.now.wall + step) }
+    }
+
     /// Passes time in steps of at most 100 ms, and then works until nothing is left to do.
     func run(for time: Duration = .zero) {
         for _ in 0..<Int(time / .milliseconds(100)) { step(.milliseconds(100)) }

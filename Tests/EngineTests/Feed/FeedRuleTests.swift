@@ -5,6 +5,8 @@ import Testing
 
 private func time(_ seconds: Int) -> WallTime { WallTime(milliseconds: Int64(seconds) * 1000) }
 
+private func instant(_ seconds: Int) -> Instant { .start + .seconds(seconds) }
+
 private func state(_ seconds: Int, _ kind: GrepvineChange.Kind = .set) -> ChangedState {
     ChangedState(version: Version(clock: HybridTimestamp(time(seconds)), origin: 2), kind: kind)
 }
@@ -15,11 +17,13 @@ struct FeedCursorTests {
     func cursor() throws {
         let (cluster, node) = (NodeID(high: 9, low: 9), NodeID(high: 1, low: 2))
         var cursor = FeedCursor(
-            epoch: 3, start: time(4), frontier: time(5), lastFlush: state(6).version)
+            epoch: 3, readAt: time(5), lastFlush: state(6).version)
         cursor.sources = [
             FeedCursor.Source(
-                node: node, position: JournalPosition(journal: 7, offset: 8), since: time(9),
-                priorClock: HybridTimestamp(rawValue: 10), wasTrimmed: true)
+                node: node, position: JournalPosition(journal: 7, offset: 8), firstOffset: 4,
+                enteredAt: instant(9),
+                priorClock: HybridTimestamp(rawValue: 10), coverageVersion: instant(11),
+                unproven: PartitionSet([Partition(number: 12)]), wasTrimmed: true)
         ]
         let text = cursor.encoded(cluster: cluster)
         #expect(try FeedCursor(text, cluster: cluster) == cursor)
@@ -56,18 +60,20 @@ struct FeedCursorTests {
 
 @Suite("Inspection of a change at the key's other owners (rule F3)")
 struct InspectionRuleTests {
-    /// The reader started at 100 s.
-    private let rule = InspectionRule(start: time(100), countsExpiry: true, now: time(500))
+    private let rule = InspectionRule(countsExpiry: true, now: time(500))
 
-    private func reply(_ stored: ChangedState?, since: Int = 100, filled: Int = 50)
+    /// Returns a reply to a reader that entered the journal at 100 s.
+    private func reply(_ stored: ChangedState?, isFromStart: Bool = true, filled: Int = 50)
         -> InspectionRule.Reply
     {
         InspectionRule.Reply(
             item: JournalInspectReply.Item(
-                state: stored, floor: time(filled) + VersionClock.tolerance),
+                state: stored, wasJournaled: stored?.version.clock.wall ?? time(0) > time(100),
+                floor: instant(filled)),
             source: FeedCursor.Source(
                 node: NodeID(high: 1, low: 1), position: JournalPosition(journal: 1, offset: 0),
-                since: time(since), priorClock: HybridTimestamp(time(since))))
+                firstOffset: 0, enteredAt: instant(100), priorClock: HybridTimestamp(time(100)),
+                isFromStart: isFromStart))
     }
 
     private func verdict(_ change: ChangedState, _ replies: InspectionRule.Reply...)
@@ -82,20 +88,13 @@ struct InspectionRuleTests {
         #expect(verdict(change, reply(change)) == .drop)
         #expect(verdict(change, reply(state(201))) == .drop)
         #expect(verdict(change, reply(state(199))) == .deliver)
-        #expect(verdict(change, reply(change, since: 300)) == .deliver)
-        #expect(verdict(change, reply(change, filled: 300)) == .deliver)
+        var copied = reply(change)
+        copied.item.wasJournaled = false
+        #expect(verdict(change, copied) == .deliver)
         var (unread, lost) = (reply(state(201)), reply(change))
         (unread.item.isUnread, lost.item.floor) = (true, nil)
         #expect(verdict(change, unread) == .superseded(by: state(201)))
         #expect(verdict(change, lost) == .deliver)
-    }
-
-    @Test("an entry in the journal vouches only if the reader has begun at the oldest entry")
-    func entryInJournal() {
-        var (restarted, unchanged) = (reply(state(200), since: 300), reply(state(60)))
-        (restarted.item.isInJournal, unchanged.item.isInJournal) = (true, true)
-        #expect(verdict(state(200), restarted) == .drop)
-        #expect(verdict(state(60), unchanged) == .deliver)
     }
 
     @Test("a version from before the start is dropped only if every quorum had it")
@@ -103,7 +102,7 @@ struct InspectionRuleTests {
         let old = state(60)
         #expect(verdict(old, reply(old), reply(old)) == .drop)
         #expect(verdict(old, reply(old), reply(nil)) == .deliver)
-        #expect(verdict(old, reply(old), reply(old, since: 101)) == .deliver)
+        #expect(verdict(old, reply(old), reply(old, isFromStart: false)) == .deliver)
         #expect(verdict(old, reply(old), reply(old, filled: 101)) == .deliver)
     }
 
@@ -116,6 +115,10 @@ struct InspectionRuleTests {
         #expect(verdict(expired, unread) == .deliver)
         #expect(verdict(state(200), unread) == .drop)
         #expect(verdict(expired, reply(expired)) == .drop)
+        var old = reply(state(60, .expire))
+        #expect(verdict(state(60, .expire), old) == .deliver)
+        old.item.wasExpiryJournaled = true
+        #expect(verdict(state(60, .expire), old) == .drop)
     }
 
     @Test("a former owner does not bring back a value whose tombstone was purged")
@@ -129,68 +132,71 @@ struct InspectionRuleTests {
 }
 
 @Suite("Witnesses of a partition (rule F4)")
-struct FeedFrontierTests {
-    private var frontier = FeedFrontier(at: time(100))
+struct WitnessRuleTests {
+    private typealias Interval = JournalCoverage.Interval
 
-    private func journal(since: Int, read: Int, filled: Int = 0, end: Int? = nil)
-        -> FeedFrontier.Journal
-    {
-        let interval = JournalCoverage.Interval(
-            floor: time(filled) + VersionClock.tolerance, end: end.map(time))
-        return FeedFrontier.Journal(
-            since: time(since),
-            coverage: JournalCoverage(
-                intervals: Array(repeating: interval, count: Partition.count)),
-            readThrough: time(read))
+    private let partition = Partition(number: 0)
+
+    /// Returns a source that has been read to offset 10, and has been probed there.
+    private func source(
+        _ number: UInt64, isWitness: Bool, takeover: UInt64? = nil, end: Interval.End? = nil,
+        oldest: UInt64 = 0
+    ) -> FeedSource {
+        var batch = JournalBatchMessage(
+            reached: JournalPosition(journal: number, offset: 10), oldest: oldest,
+            coverage: JournalCoverage(version: instant(1)))
+        batch.coverage?[partition] = Interval(
+            floor: instant(1), takeover: takeover.map { .init(epoch: $0, intersection: 1) },
+            end: end)
+        var source = FeedSource(NodeID(high: number, low: 1))
+        source.begin(
+            batch, clock: HybridTimestamp(rawValue: 0), isStart: isWitness, hasLapsed: false)
+        source.end(batch)
+        source.report = JournalProbeReply(head: batch.reached, coverageVersion: instant(1))
+        source.evidence = source.report
+        return source
     }
 
-    /// Returns whether every partition has a witness.
-    private mutating func advance(_ journals: FeedFrontier.Journal..., intersection: Int) -> Bool {
-        frontier.advance(by: journals) { _ in intersection }.isEmpty
+    private func admits(_ source: FeedSource, by others: FeedSource...) -> Bool {
+        WitnessRule(sources: others + [source]).admits(source, for: partition, intersection: 2)
+    }
+
+    @Test("a restarted journal needs a member of every quorum, after the writes in flight")
+    func quorum() {
+        var (first, second) = (source(1, isWitness: true), source(2, isWitness: true))
+        var restarted = source(3, isWitness: false)
+        #expect(!admits(restarted, by: first, second))
+        restarted.evidence?.settled.insert(partition)
+        #expect(admits(restarted, by: first, second))
+        #expect(!admits(restarted, by: first, source(2, isWitness: false)))
+        second.report?.head.offset = 11
+        #expect(!admits(restarted, by: first, second))
+        first.report?.coverageVersion = instant(2)
+        #expect(!admits(restarted, by: first, source(2, isWitness: true)))
+    }
+
+    @Test("one witness is enough if it has had the same records")
+    func match() {
+        var (witness, restarted) = (source(1, isWitness: true), source(3, isWitness: false))
+        restarted.evidence?.matches[witness.node] = PartitionSet([partition])
+        #expect(admits(restarted, by: witness))
+        #expect(!admits(restarted, by: source(1, isWitness: false), source(2, isWitness: true)))
+        var copiedSince = restarted
+        copiedSince.evidence?.coverageVersion = .start
+        #expect(!admits(copiedSince, by: witness))
+        witness.report = nil
+        #expect(!admits(restarted, by: witness))
     }
 
     @Test("the new owner of a move continues the old one, which must be read to its end")
-    mutating func move() {
-        var old = journal(since: 0, read: 150, end: 200)
-        let new = journal(since: 120, read: 300, filled: 190)
-        var results = [advance(old, new, intersection: 1)]
-        old.isReadable = false
-        results.append(advance(old, new, intersection: 1))
-        let stalled = frontier.earliest
-        old.readThrough = time(210)
-        results.append(advance(old, new, intersection: 1))
-        #expect(results == [true, false, true])
-        #expect(stalled == time(150) && frontier.earliest == time(300))
-    }
-
-    @Test("a quick move needs the old owner's journal, and tolerates the skew of the clocks")
-    mutating func quickMove() {
-        let new = journal(since: 50, read: 300, filled: 100)
-        let results = [
-            advance(new, intersection: 1),
-            advance(journal(since: 0, read: 101, end: 100), new, intersection: 1),
-        ]
-        #expect(results == [false, true] && frontier.earliest == time(300))
-    }
-
-    @Test("a new owner that has restarted since the move does not continue the old one")
-    mutating func restartAfterMove() {
-        let journals = [journal(since: 0, read: 300, end: 200), journal(since: 201, read: 300)]
-        let unwitnessed = frontier.advance(by: journals) { _ in 1 }
-        #expect(unwitnessed.count == Partition.count && unwitnessed.first?.restart == time(201))
-    }
-
-    @Test("a single witness of three owners is relied on only after it has been in sync")
-    mutating func singleWitness() {
-        var witness = journal(since: 0, read: 300)
-        let restarted = journal(since: 150, read: 300)
-        let hasWitness = advance(witness, restarted, restarted, intersection: 2)
-        #expect(hasWitness && frontier.earliest == time(100))
-        witness.syncedThrough = time(146)
-        _ = advance(witness, restarted, restarted, intersection: 2)
-        #expect(frontier.earliest == time(145))
-        witness.syncedThrough = time(160)
-        _ = advance(witness, restarted, restarted, intersection: 2)
-        #expect(frontier.earliest == time(300))
+    func move() {
+        let old = source(1, isWitness: true, end: .init(epoch: 5, offset: 10))
+        let new = source(2, isWitness: false, takeover: 5)
+        #expect(admits(new, by: old))
+        #expect(!admits(new, by: source(1, isWitness: true, end: .init(epoch: 5, offset: 11))))
+        // A third owner came between them, or the new one has restarted or was trimmed.
+        #expect(!admits(source(2, isWitness: false, takeover: 7), by: old))
+        #expect(!admits(source(2, isWitness: false), by: old))
+        #expect(!admits(source(2, isWitness: false, takeover: 5, oldest: 1), by: old))
     }
 }

@@ -143,9 +143,10 @@ struct FeedStreamTests {
         let (time, bits) = (WallTime(milliseconds: extreme), UInt64(bitPattern: extreme))
         let healthy = feed.open()
         var cursor = try FeedCursor(healthy.cursor, cluster: cluster)
-        (cursor.start, cursor.frontier) = (time, time)
+        cursor.readAt = time
         for index in cursor.sources.indices {
-            cursor.sources[index].since = time
+            cursor.sources[index].enteredAt = Instant(nanoseconds: extreme)
+            cursor.sources[index].coverageVersion = Instant(nanoseconds: extreme)
             cursor.sources[index].position.offset = bits
         }
         let readers = [nil, GrepQuery("v")].map { grep in

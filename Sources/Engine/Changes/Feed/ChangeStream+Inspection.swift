@@ -49,7 +49,8 @@ extension ChangeStream {
                     && topology.isOwner(source.node, of: partitions[index])
             }
             let message = JournalInspectMessage(
-                position: source.progress?.position,
+                position: source.progress?.position, firstOffset: source.progress?.firstOffset ?? 0,
+                priorClock: source.progress?.priorClock ?? HybridTimestamp(rawValue: 0),
                 keys: query.indexes.map { round.candidates[$0].key })
             if !query.indexes.isEmpty, context.send(message, round.id, to: source.node) {
                 round.outstanding.append(query)
@@ -69,7 +70,7 @@ extension ChangeStream {
             if let index = index(of: query.owner) { sources[index].hasMissedInspection = true }
         }
         guard !postpone(round, in: topology, &context) else { return }
-        let rule = InspectionRule(start: start, countsExpiry: countsExpiry, now: context.now.wall)
+        let rule = InspectionRule(countsExpiry: countsExpiry, now: context.now.wall)
         for (candidate, replies) in zip(round.candidates, round.replies) {
             let intersection = topology.quorumIntersection(of: Partition(of: candidate.key))
             switch rule.verdict(on: candidate.state, replies, intersection: intersection) {

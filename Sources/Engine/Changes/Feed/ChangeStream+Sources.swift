@@ -1,24 +1,8 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The result of a stream's last review of its frontier, and the conditions under which it was
-/// made.
-struct FrontierReview {
-    /// The epoch of the last topology whose members were made sources.
-    var epoch: UInt64 = 0
-    var availability: [FeedSource.Availability] = []
-    /// When the next review is due if nothing else changes.
-    var due = Instant.start
-    var earliest = WallTime(milliseconds: 0)
-    var missingPartitions = 0
-}
-
 /// The journals that a stream reads, and the holes in them.
 extension ChangeStream {
-    /// The time for which a gap is delayed because an unreachable owner may return as a witness.
-    static let witnessTimeout = Duration.seconds(30)
-    private static let reviewInterval = Duration.seconds(1)
-
     func index(of node: NodeID) -> Int? { sources.firstIndex { $0.node == node } }
 
     /// Whether the node is a member, or has left and is still reachable, as it is for a short time.
@@ -35,7 +19,7 @@ extension ChangeStream {
     }
 
     /// Forgets the nodes that have left. The review that found them unavailable has already
-    /// advanced the frontier by their journals.
+    /// made witnesses of the journals that continue theirs.
     func removeDepartedSources(in topology: Topology, _ context: borrowing NodeContext) {
         guard sources.count > topology.members.count else { return }
         sources.removeAll { !isRelevant($0.node, context) }
@@ -66,7 +50,7 @@ extension ChangeStream {
             context.metrics.feed.failedSubscriptions += 1
             sources[index].fail(retryingAfter: context.timeouts.retry, &context)
             // A new stream is refused, so that its reader backs off. An established one retries.
-            guard sources[index].journal == nil else { return }
+            guard sources[index].coverage == nil else { return }
             let name = context.name(of: envelope.sender)
             failure = Failure(.overloaded, "node \(name) has too many readers of its changes")
         case .invalid:
@@ -91,7 +75,7 @@ extension ChangeStream {
             let isExpected = absent.contains { context.isReachable($0.node) }
             guard !isExpected || waited >= context.timeouts.retry else { return false }
             let uncovered = Partition.all.count { partition in
-                !sources.contains { $0.journal?.coverage[partition] != nil }
+                !sources.contains { $0.coverage?[partition] != nil }
             }
             if uncovered > 0 {
                 guard !isExpected || waited >= context.timeouts.operation else { return false }
@@ -102,11 +86,7 @@ extension ChangeStream {
                     return false
                 }
             }
-            // A journal that was activated during the wait is a witness too.
-            start = max(start, context.now.wall)
         }
-        start = sources.compactMap(\.progress?.since).reduce(start, max)
-        frontier = FeedFrontier(at: start)
         // Starting at an end that is reported later would skip the changes made until then.
         for index in sources.indices where sources[index].progress == nil {
             sources[index].unsubscribe(&context)
@@ -120,88 +100,13 @@ extension ChangeStream {
         _ batch: JournalBatchMessage, clock: HybridTimestamp, at index: Int, in topology: Topology,
         _ context: borrowing NodeContext
     ) {
-        if sources[index].journal != nil { _ = advanceFrontier(in: topology, context) }
-        let isOverdue = context.now.wall - review.earliest >= context.timeouts.journalRetention
-        sources[index].begin(
-            batch, clock: clock, frontier: isStarting ? nil : review.earliest, hasLapsed: isOverdue)
+        // The batch may end a witness's interval, which has first to serve the other journals.
+        if sources[index].coverage != nil { addWitnesses(in: topology) }
+        let hasLapsed = context.now.wall - readAt >= context.timeouts.journalRetention
+        sources[index].begin(batch, clock: clock, isStart: isStarting, hasLapsed: hasLapsed)
+        if context.configuration.plantedBug == .clockedWitnesses, context.now.wall < readAt {
+            sources[index].becomeWitness(of: PartitionSet(Array(Partition.all)))
+        }
         review.due = .start
-    }
-
-    /// Advances the frontier, and reports a gap for the partitions that have lost their last
-    /// witness (rule F4).
-    func reviewFrontier(in topology: Topology, _ context: inout NodeContext) {
-        let availability = sources.map { $0.availability(context) }
-        guard availability != review.availability || review.due <= context.now.instant else {
-            return
-        }
-        (review.availability, review.due) = (availability, nextReview(after: context.now.instant))
-        var missing = partitionsWithoutQuorum(in: topology, context)
-        let unwitnessed = advanceFrontier(in: topology, context)
-        let wasTrimmed = sources.compactMap(\.progress).contains {
-            $0.wasTrimmed && $0.since > review.earliest
-        }
-        // A source that is about to answer may be the witness.
-        let isUndecided = availability.contains(.pending)
-        var restarts: [WallTime] = []
-        for (partition, restart) in isUndecided ? [] : unwitnessed {
-            if let restart, wasTrimmed || !awaitsWitness(of: partition, in: topology, context) {
-                restarts.append(restart)
-            } else {
-                missing.insert(partition)
-            }
-        }
-        review.missingPartitions = missing.count
-        guard let end = restarts.max() else { return }
-        frontier.skip(to: end)
-        review.earliest = frontier.earliest
-        guard context.configuration.plantedBug != .silentGaps else { return }
-        let gap = GrepvineGap(reason: wasTrimmed ? .trimmed : .lost, partitions: restarts.count)
-        emit(.gap(gap), &context)
-    }
-
-    /// Returns the time of the next periodic review. A review visits every partition, so the
-    /// streams are spread over the interval, and do not hold up the node together.
-    private func nextReview(after now: Instant) -> Instant {
-        let interval = Self.reviewInterval.wholeNanoseconds
-        let phase = now.nanoseconds + Int64(slot.index % 10) * (interval / 10)
-        return Instant(nanoseconds: now.nanoseconds + interval - phase % interval)
-    }
-
-    private func advanceFrontier(in topology: Topology, _ context: borrowing NodeContext)
-        -> [(partition: Partition, restart: WallTime?)]
-    {
-        let journals = sources.compactMap { source in
-            var journal = source.journal
-            journal?.isReadable = source.availability(context) == .readable
-            return journal
-        }
-        defer { review.earliest = frontier.earliest }
-        return frontier.advance(by: journals, intersection: topology.quorumIntersection(of:))
-    }
-
-    /// Whether a current or former owner of the partition has been silent for only a short time.
-    private func awaitsWitness(
-        of partition: Partition, in topology: Topology, _ context: borrowing NodeContext
-    ) -> Bool {
-        sources.contains { source in
-            source.availability(context) == .unavailable
-                && (topology.isOwner(source.node, of: partition)
-                    || source.journal?.coverage[partition] != nil)
-                && context.timeSinceLastFrame(from: source.node) < Self.witnessTimeout
-        }
-    }
-
-    private func partitionsWithoutQuorum(in topology: Topology, _ context: borrowing NodeContext)
-        -> PartitionSet
-    {
-        let isAvailable = topology.members.map { member in
-            index(of: member.id).map { sources[$0].availability(context) != .unavailable } ?? false
-        }
-        guard isAvailable.contains(false) else { return PartitionSet() }
-        return PartitionSet(
-            Partition.all.filter { partition in
-                topology.ownerIndexes(of: partition).count { isAvailable[Int($0)] }
-                    < topology.repliesNeeded(at: .quorum, for: partition)
-            })
     }
 }

@@ -108,6 +108,7 @@ extension ChangeStream {
             guard let index else { break }
             if batch.isAtHead, !sources[index].hasReachedHead { review.due = .start }
             sources[index].end(batch)
+            if batch.isAtHead, hasReadAll(context) { readAt = context.now.wall }
         case .event(let event):
             guard !isOutputFull else { return false }
             emit(event, &context)
@@ -123,16 +124,14 @@ extension ChangeStream {
             (candidate.value, candidate.hit) = (nil, nil)
             window = window.count > 1 ? window.dropFirst() : []
         }
-        if let index, let place = item.place {
-            sources[index].pass(to: place.offset, at: place.time)
-        }
+        if let index, let place = item.place { sources[index].pass(to: place) }
         return true
     }
 
     private func deliver(_ candidate: FeedCandidate, _ context: inout NodeContext) {
         let rank = StateRank(candidate.state, countsExpiry: countsExpiry)
         if candidate.source != nil || delivered.isSparse
-            || start - rank.version.clock.wall < Self.recentAge,
+            || openedAt - rank.version.clock.wall < Self.recentAge,
             context.configuration.plantedBug != .forgottenDeliveries
         {
             delivered.insert(rank, of: candidate.fingerprint)

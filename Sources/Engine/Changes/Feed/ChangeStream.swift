@@ -28,11 +28,12 @@ final class ChangeStream {
     // The reader's progress.
     /// The sources, sorted by node.
     var sources: [FeedSource] = []
-    var start: WallTime
+    let openedAt: WallTime
+    var readAt: WallTime
     var lastFlush = Version.zero
-    var frontier: FeedFrontier
     var delivered: DeliveredStates
-    var review = FrontierReview()
+    var review = WitnessReview()
+    var probes = ProbeRounds()
 
     // The work in progress.
     var queue = FeedQueue()
@@ -62,9 +63,8 @@ final class ChangeStream {
         let now = context.now
         (self.id, session, self.query) = (id, request.session, query)
         phase = cursor == nil ? .starting(since: now.instant) : .following
-        (start, hasCursor) = (cursor?.start ?? now.wall, query.start != .existing)
-        frontier = FeedFrontier(at: cursor?.frontier ?? now.wall)
-        review.earliest = cursor?.frontier ?? now.wall
+        (openedAt, readAt) = (now.wall, cursor?.readAt ?? now.wall)
+        hasCursor = query.start != .existing
         let latest = max(now.wall, context.clock.latest.wall) + VersionClock.tolerance
         delivered = DeliveredStates(floor: HybridTimestamp(latest + .milliseconds(1)))
         (poll, lastReply) = ((request, now.instant), (now.instant, false, 0))
@@ -128,7 +128,7 @@ final class ChangeStream {
             requestBatches(&context)
             guard fixStart(&context) else { return }
         }
-        reviewFrontier(in: topology, &context)
+        updateWitnesses(in: topology, &context)
         guard queue.isEmpty else { return }
         if phase == .existing {
             continueExisting(in: topology, &context)
@@ -138,9 +138,14 @@ final class ChangeStream {
         }
     }
 
+    /// A reader that stops when it has caught up must first have had the chance to gain witnesses.
     private func isCaughtUp(_ context: borrowing NodeContext) -> Bool {
-        guard phase == .following, queue.isEmpty else { return false }
-        return sources.allSatisfy { source in
+        phase == .following && queue.isEmpty && !probes.delaysReader && hasReadAll(context)
+    }
+
+    /// Whether every journal that can be read has been read to its end.
+    func hasReadAll(_ context: borrowing NodeContext) -> Bool {
+        sources.allSatisfy { source in
             switch source.availability(context) {
             case .pending: false
             case .readable: source.hasReachedHead
@@ -153,7 +158,7 @@ final class ChangeStream {
     private func reply(_ context: inout NodeContext) {
         guard let request = poll.take()?.request, let topology = context.topology else { return }
         let cursor = FeedCursor(
-            epoch: review.epoch, start: start, frontier: review.earliest, lastFlush: lastFlush,
+            epoch: review.epoch, readAt: readAt, lastFlush: lastFlush,
             sources: sources.compactMap(\.progress))
         let batch = ChangeBatch(
             stream: id, events: output,

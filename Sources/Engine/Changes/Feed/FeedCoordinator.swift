@@ -119,10 +119,13 @@ struct FeedCoordinator {
         scheduled.append(stream)
     }
 
-    private func stream(_ id: UInt64, of session: UInt64) -> ChangeStream? {
+    func stream(_ id: UInt64) -> ChangeStream? {
         let index = FeedSlot(of: id).index
-        let stream = index < slots.count ? slots[index] : nil
-        return stream?.id == id && stream?.session == session ? stream : nil
+        return index < slots.count && slots[index]?.id == id ? slots[index] : nil
+    }
+
+    private func stream(_ id: UInt64, of session: UInt64) -> ChangeStream? {
+        stream(id).flatMap { $0.session == session ? $0 : nil }
     }
 
     private mutating func takeActions(of stream: ChangeStream) {

@@ -17,8 +17,8 @@ struct FeedQueue {
         var content: Content
         /// The node whose journal has the item; nil for the results of a search.
         var source: NodeID?
-        /// The position in that journal after an entry.
-        var place: (offset: UInt64, time: WallTime)?
+        /// The offset in that journal after an entry.
+        var place: UInt64?
     }
 
     private var items: [Item] = []
@@ -37,7 +37,7 @@ struct FeedQueue {
         }
         for entry in batch.entries {
             let content = Item.Content(entry.content, from: node)
-            items.append(Item(content: content, source: node, place: (entry.next, entry.time)))
+            items.append(Item(content: content, source: node, place: entry.next))
         }
         items.append(Item(content: .batchEnd(header), source: node))
     }

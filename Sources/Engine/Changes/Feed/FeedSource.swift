@@ -19,10 +19,17 @@ struct FeedSource {
     // The reader's progress, which changes only as items leave the stream's queue.
     /// The node's part of the cursor; nil until the reader has a position in its journal.
     private(set) var progress: FeedCursor.Source?
-    /// The state of the journal; nil until the node has answered this stream.
-    private(set) var journal: FeedFrontier.Journal?
+    /// The journal's coverage; nil until the node has answered this stream.
+    private(set) var coverage: JournalCoverage?
     private var hasAnswered = false
     private(set) var hasReachedHead = false
+
+    // The probes, which a hole makes void.
+    /// The ID of the probe that has not been answered.
+    private(set) var awaitedProbe: UInt64?
+    /// The reply in the current round, and the latest reply in an earlier one.
+    var report: JournalProbeReply?
+    var evidence: JournalProbeReply?
 
     // The subscription.
     private(set) var subscription: UInt64?
@@ -110,48 +117,86 @@ extension FeedSource {
     ///
     /// - Parameters:
     ///   - clock: The node's hybrid clock when it sent the batch.
-    ///   - frontier: The reader's earliest frontier; nil while the stream's start is not fixed.
+    ///   - isStart: Whether the batch is at the head, and fixes the reader's start.
     ///   - hasLapsed: Whether the reader was away for longer than an unread journal is kept.
     mutating func begin(
-        _ batch: JournalBatchMessage, clock: HybridTimestamp, frontier: WallTime?, hasLapsed: Bool
+        _ batch: JournalBatchMessage, clock: HybridTimestamp, isStart: Bool, hasLapsed: Bool
     ) {
-        var coverage = batch.coverage ?? journal?.coverage
-        if frontier == nil {
+        let isSameJournal = progress?.position.journal == batch.reached.journal
+        let coverage = batch.coverage ?? (isSameJournal ? coverage : nil) ?? JournalCoverage()
+        if isStart {
             progress = FeedCursor.Source(
-                node: node, position: batch.reached, since: batch.reachedTime, priorClock: clock)
-            journal = nil
+                node: node, position: batch.reached, firstOffset: batch.reached.offset,
+                enteredAt: coverage.version, priorClock: clock, coverageVersion: coverage.version,
+                isFromStart: true)
         } else if progress == nil || batch.followsHole {
-            let isSameJournal = progress?.position.journal == batch.reached.journal
-            // The hole must not end before it began, even if the node's clock has gone back.
-            let lostAfter = progress == nil ? [] : [frontier, journal?.readThrough]
-            let since = lostAfter.compactMap(\.self).reduce(batch.oldestTime, max)
-            let bound = HybridTimestamp(since + VersionClock.tolerance + .milliseconds(1))
             progress = FeedCursor.Source(
                 node: node,
                 position: JournalPosition(journal: batch.reached.journal, offset: batch.oldest),
-                since: since + .milliseconds(1), priorClock: min(clock, bound),
+                firstOffset: batch.oldest,
+                enteredAt: batch.oldest == 0 ? .start : max(batch.sentAt, coverage.version),
+                priorClock: clock,
                 wasTrimmed: isSameJournal || batch.oldest > 0 || progress != nil && hasLapsed)
-            if !isSameJournal { coverage = batch.coverage }
-            journal = nil
+            (awaitedProbe, report, evidence) = (nil, nil, nil)
         }
-        guard let since = progress?.since else { return }
-        hasAnswered = true
-        journal = FeedFrontier.Journal(
-            since: since, coverage: coverage ?? JournalCoverage(),
-            readThrough: journal?.readThrough ?? since, syncedThrough: journal?.syncedThrough)
+        guard let known = progress else { return }
+        let unproven = Partition.all.filter { partition in
+            guard let floor = coverage[partition]?.floor else { return false }
+            return floor > known.coverageVersion || known.unproven.contains(partition)
+        }
+        progress?.unproven = PartitionSet(unproven)
+        progress?.coverageVersion = coverage.version
+        (self.coverage, hasAnswered) = (coverage, true)
     }
 
-    /// Moves the position past an entry, or to the end of a batch.
-    mutating func pass(to offset: UInt64, at time: WallTime) {
-        progress?.position.offset = offset
-        if let known = journal?.readThrough, known < time { journal?.readThrough = time }
-    }
+    /// Moves the position past an entry.
+    mutating func pass(to offset: UInt64) { progress?.position.offset = offset }
 
     /// Applies the end of a batch.
     mutating func end(_ batch: JournalBatchMessage) {
-        pass(to: batch.reached.offset, at: batch.reachedTime)
+        pass(to: batch.reached.offset)
         hasReachedHead = batch.isAtHead
-        if batch.isAtHead, batch.isInSync { journal?.syncedThrough = batch.reachedTime }
+    }
+}
+
+/// The journal as a witness (rule F4).
+extension FeedSource {
+    /// The covered partitions of which the journal is not a witness.
+    var unproven: [Partition] { coverage == nil ? [] : progress?.unproven.elements ?? [] }
+
+    /// Returns the interval of a partition, if the journal is a witness of it.
+    func witnessedInterval(of partition: Partition) -> JournalCoverage.Interval? {
+        progress?.unproven.contains(partition) == false ? coverage?[partition] : nil
+    }
+
+    /// Whether the reader has read everything that the journal had in the current round of probes.
+    var hasPassedProbe: Bool {
+        guard let report, let progress else { return false }
+        return progress.position.journal == report.head.journal
+            && progress.position.offset >= report.head.offset
+            && progress.coverageVersion >= report.coverageVersion
+    }
+
+    func hasPassed(_ end: JournalCoverage.Interval.End) -> Bool {
+        progress.map { $0.position.offset >= end.offset } ?? false
+    }
+
+    mutating func becomeWitness(of partitions: PartitionSet) {
+        progress?.unproven.subtract(partitions)
+        if progress?.unproven.isEmpty == true { progress?.wasTrimmed = false }
+    }
+
+    /// Begins a round of probes.
+    mutating func probe(as id: UInt64, _ context: inout NodeContext) {
+        (evidence, report, awaitedProbe) = (report ?? evidence, nil, nil)
+        guard let progress, availability(context) == .readable else { return }
+        let message = JournalProbeMessage(
+            partitions: progress.unproven, enteredAt: progress.enteredAt)
+        if context.send(message, id, to: node) { awaitedProbe = id }
+    }
+
+    mutating func receive(_ reply: JournalProbeReply, to request: UInt64) {
+        if request == awaitedProbe { (report, awaitedProbe) = (reply, nil) }
     }
 }
 

@@ -18,8 +18,6 @@ struct InspectionRule {
         case superseded(by: ChangedState)
     }
 
-    /// The start time of the reader's first stream.
-    let start: WallTime
     let countsExpiry: Bool
     let now: WallTime
 
@@ -59,33 +57,15 @@ struct InspectionRule {
     /// Whether the owner's state must have entered its journal in the part that the reader has
     /// read.
     private func wasJournaled(_ reply: Reply) -> Bool {
-        guard let source = reply.source, let floor = reply.item.floor, let stored = reply.item.state
-        else { return false }
-        // A journal that the reader has entered after its start was read from the oldest entry.
-        if reply.item.isInJournal, source.since > start { return true }
-        if countsExpiry, stored.kind == .expire, !reply.item.isExpiryUnread,
-            let expiry = stored.expiry,
-            expiry > max(source.since, JournalCoverage.time(ofFloor: floor))
-        {
-            return true
-        }
-        let mayBeBulkCopy =
-            JournalCoverage.time(ofFloor: floor) > source.since
-            && stored.version.clock.wall <= floor
-        return stored.version.clock > source.priorClock && !mayBeBulkCopy
+        let item = reply.item
+        guard item.floor != nil else { return false }
+        return item.wasJournaled || countsExpiry && item.wasExpiryJournaled && !item.isExpiryUnread
     }
 
     /// Whether the reader has missed none of the owner's changes of the partition since its start.
     private func isCompleteSinceStart(_ reply: Reply) -> Bool {
         guard let source = reply.source, let floor = reply.item.floor else { return false }
-        return max(source.since, JournalCoverage.time(ofFloor: floor)) <= start
-    }
-}
-
-extension JournalCoverage {
-    /// Returns the time of the activation or bulk copy that has set a partition's floor.
-    static func time(ofFloor floor: WallTime) -> WallTime {
-        floor + (.zero - VersionClock.tolerance)
+        return source.isFromStart && floor <= source.enteredAt
     }
 }
 

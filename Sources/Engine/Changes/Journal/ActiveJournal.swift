@@ -3,77 +3,83 @@ import GrepvineStorage
 
 /// One activation of a node's journal: its entries, its ID and the partitions that it covers.
 struct ActiveJournal {
+    /// The state of one partition since the activation or its last bulk copy.
+    private struct Recording {
+        /// An upper bound on the versions that the node had stored before.
+        let priorClock: HybridTimestamp
+        /// Nil until `coverage` has the interval.
+        var floor: Instant?
+        var takeover: JournalCoverage.Interval.Takeover?
+        var end: JournalCoverage.Interval.End?
+    }
+
     let id: UInt64
     let entries: ChangeJournal
-    /// The coverage at the last `updateCoverage`, and the number of times that it has changed.
+    /// The coverage at the last `updateCoverage`.
     private(set) var coverage = JournalCoverage()
-    private(set) var coverageVersion: UInt64 = 0
-    /// Whether no partition was recovering or catching up at the last `updateSyncState`.
-    private(set) var isInSync = false
-    /// The interval of each partition, whatever the partition's state.
-    private var intervals: [JournalCoverage.Interval]
+    private var recordings: [Recording]
 
     init(_ context: inout NodeContext) {
         id = FastHash.fold(NodeContext.origin(context.id, context.bootEpoch), context.nextID()) | 1
         entries = ChangeJournal(memoryLimit: context.limits.maxJournalMemory, now: context.now.wall)
-        intervals = Array(repeating: Self.newInterval(context), count: Partition.count)
-    }
-
-    private static func newInterval(_ context: borrowing NodeContext) -> JournalCoverage.Interval {
-        JournalCoverage.Interval(floor: context.now.wall + VersionClock.tolerance)
+        recordings = Array(
+            repeating: Recording(priorClock: context.clock.latest), count: Partition.count)
     }
 
     /// Records that a partition may have had changes that were not journaled.
     mutating func raiseFloor(of partition: Partition, _ context: borrowing NodeContext) {
-        let index = Int(partition.number)
-        let floor = max(intervals[index].floor, Self.newInterval(context).floor)
-        intervals[index] = JournalCoverage.Interval(floor: floor)
+        recordings[Int(partition.number)] = Recording(priorClock: context.clock.latest)
     }
 
     /// Applies the context's new topology, before the replica does.
     mutating func adoptTopology(
         after old: Topology?, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
-        guard let old else { return }
+        guard let old, let new = context.topology else { return }
         for partition in Partition.all {
-            let wasOwner = old.isOwner(context.id, of: partition)
+            let (index, wasOwner) = (Int(partition.number), old.isOwner(context.id, of: partition))
             guard wasOwner != context.isOwner(of: partition) else { continue }
             if wasOwner {
                 // The destination of a move that was abandoned has never had all records.
                 guard old.establishedOwners(of: partition).contains(context.id),
                     replica.partitions.countsForQuorum(partition)
                 else { continue }
-                intervals[Int(partition.number)].end = context.now.wall
-            } else if !replica.moves.copied.contains(partition) {
+                recordings[index].end = .init(epoch: old.epoch, offset: entries.head)
+            } else if replica.moves.copied.contains(partition), recordings[index].end == nil {
                 // After a copy, the floor can stay, because the catch-up is journaled.
+                let intersection = old.quorumIntersection(of: partition)
+                recordings[index].takeover = .init(epoch: new.epoch, intersection: intersection)
+            } else {
                 raiseFloor(of: partition, context)
             }
         }
     }
 
-    func interval(
-        of partition: Partition, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) -> JournalCoverage.Interval? {
-        let interval = intervals[Int(partition.number)]
-        return interval.end != nil || replica.state(of: partition, context).countsForQuorum
-            ? interval : nil
-    }
-
-    /// Updates `isInSync`. Must precede any batch, because it is stale after a pause of the
-    /// process.
-    mutating func updateSyncState(_ replica: borrowing LocalReplica) {
-        isInSync = replica.partitions.behindCount == 0 && replica.recoveringCount == 0
+    /// Returns the floor of a partition's coverage, and an upper bound on the versions before it.
+    func floor(of partition: Partition) -> (time: Instant, priorClock: HybridTimestamp)? {
+        let recording = recordings[Int(partition.number)]
+        return recording.floor.map { ($0, recording.priorClock) }
     }
 
     mutating func updateCoverage(
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
-        updateSyncState(replica)
-        var current = JournalCoverage()
+        let version = max(context.now.instant, coverage.version + .nanoseconds(1))
         for partition in Partition.all {
-            current[partition] = interval(of: partition, context, replica)
+            let index = Int(partition.number)
+            var (recording, interval) = (recordings[index], JournalCoverage.Interval?.none)
+            if recording.end != nil || replica.state(of: partition, context).countsForQuorum {
+                interval = .init(
+                    floor: recording.floor ?? version, takeover: recording.takeover,
+                    end: recording.end)
+            } else {
+                recording.takeover = nil
+            }
+            recording.floor = interval?.floor
+            recordings[index] = recording
+            guard interval != coverage.intervals[index] else { continue }
+            (coverage.intervals[index], coverage.version) = (interval, version)
         }
-        if current != coverage { (coverage, coverageVersion) = (current, coverageVersion + 1) }
     }
 
     /// Returns the offset of a position, or nil if the journal does not have it.
@@ -84,9 +90,6 @@ struct ActiveJournal {
 }
 
 extension ChangeJournal {
-    /// A time before which every stored change precedes an offset in `oldest...head`.
-    func time(at offset: UInt64) -> WallTime { offset == head ? now : self[offset].time }
-
     /// Whether an entry is still the state of its key, given the key's stored record. Without a
     /// record, only the journal shows whether the key was deleted and purged or merely dropped.
     func isCurrent(_ entry: Entry, stored: RecordView?) -> Bool {

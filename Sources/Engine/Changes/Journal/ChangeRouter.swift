@@ -169,7 +169,7 @@ struct ChangeRouter {
         skipTrimmedEntries(of: reader, journal)
         let offset = reader.queue.first ?? reader.scan ?? max(routed, reader.joinedAt)
         var batch = JournalBatchMessage(entries: entries, isAtHead: isAtHead(reader))
-        (batch.reached.offset, batch.reachedTime) = (offset, journal.time(at: offset))
+        batch.reached.offset = offset
         reader.subscription.awaitsStep = reader.hasBacklog
         reader.subscription.send(batch, from: source, &context)
     }

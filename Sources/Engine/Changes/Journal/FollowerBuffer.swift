@@ -43,7 +43,7 @@ final class FollowerBuffer {
     ///
     /// - Parameter position: The first entry that has not been searched.
     func send(
-        withEntries: Bool, searchedUpTo position: (offset: UInt64, time: WallTime), isAtHead: Bool,
+        withEntries: Bool, searchedUpTo position: UInt64, isAtHead: Bool,
         _ source: ActiveJournal, _ context: inout NodeContext
     ) {
         var (count, size) = (0, 0)
@@ -60,8 +60,7 @@ final class FollowerBuffer {
             entries.removeFirst(count)
         }
         bytes -= size
-        (batch.reached.offset, batch.reachedTime) =
-            entries.first.map { ($0.next - 1, $0.time) } ?? position
+        batch.reached.offset = entries.first.map { $0.next - 1 } ?? position
         batch.isAtHead = isAtHead && entries.isEmpty
         subscription.awaitsStep = !entries.isEmpty
         subscription.send(batch, from: source, &context)

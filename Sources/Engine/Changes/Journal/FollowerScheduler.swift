@@ -16,8 +16,8 @@ struct FollowerScheduler {
     private struct Follower {
         /// The follower's ID in the matcher.
         let id: UInt64
-        /// The offset of the first entry that has not been searched, and its time.
-        var position: (offset: UInt64, time: WallTime)
+        /// The offset of the first entry that has not been searched.
+        var position: UInt64
         /// The `room` of the follower's buffer.
         var room: (entries: Int, bytes: Int)
         /// Whether `position` was the head when the last task began.
@@ -36,14 +36,14 @@ struct FollowerScheduler {
         var isFull: Bool { room.entries <= 0 || room.bytes <= 0 }
 
         func isReady(at offsets: Range<UInt64>) -> Bool {
-            !isInTask && !isFull && offsets.contains(position.offset)
+            !isInTask && !isFull && offsets.contains(position)
         }
     }
 
     /// The part of a `ChangeMatchTask` that the node keeps.
     private struct PendingTask {
         let id: UInt64
-        var end = (offset: UInt64(0), time: WallTime(milliseconds: 0))
+        var end: UInt64 = 0
         var reachesHead = false
         /// The flushes, and the versions that this node no longer stores, with their content types.
         var notices: [(entry: Entry, type: ContentType)] = []
@@ -82,7 +82,7 @@ struct FollowerScheduler {
         let (buffer, isAtHead) = (FollowerBuffer(subscription, selector), offset == journal.head)
         followers.append(
             Follower(
-                id: id, position: (offset, journal.time(at: offset)), room: buffer.room,
+                id: id, position: offset, room: buffer.room,
                 isAtHead: isAtHead, isUpToDate: isAtHead))
         buffers.append(buffer)
         trie = nil
@@ -127,13 +127,13 @@ extension FollowerScheduler {
         let offsets = journal.oldest..<journal.head
         var next: (task: UInt64, offset: UInt64)?
         for follower in followers where !follower.isUpToDate && follower.isReady(at: offsets) {
-            let turn = (follower.task, follower.position.offset)
+            let turn = (follower.task, follower.position)
             if next.map({ turn < $0 }) ?? true { next = turn }
         }
         if let next { startTask(at: next.offset, forUpToDate: false, journal, &context, replica) }
         var start = UInt64.max
         for follower in followers where follower.isUpToDate && follower.isReady(at: offsets) {
-            start = min(start, follower.position.offset)
+            start = min(start, follower.position)
         }
         if start < .max { startTask(at: start, forUpToDate: true, journal, &context, replica) }
     }
@@ -147,19 +147,19 @@ extension FollowerScheduler {
         var task = PendingTask(id: context.nextID())
         var match = ChangeMatchTask(id: task.id, time: context.now.wall, reusing: spare.take())
         let end = fill(&match, &task, from: start, journal, context, replica)
-        (task.end, task.reachesHead) = ((end, journal.time(at: end)), end == journal.head)
+        (task.end, task.reachesHead) = (end, end == journal.head)
         if !task.reachesHead { hasBacklog = true }
         for index in followers.indices where followers[index].isReady(at: start..<end) {
             let follower = followers[index]
             guard forUpToDate || task.reachesHead || !follower.isUpToDate else { continue }
             (followers[index].task, followers[index].isInTask) = (task.id, true)
             guard !match.isEmpty else {
-                finish(task, of: index, journal)
+                finish(task, of: index)
                 continue
             }
             match.followers.append(
                 .init(
-                    id: follower.id, start: follower.position.offset,
+                    id: follower.id, start: follower.position,
                     maxHits: follower.room.entries, maxBytes: follower.room.bytes))
         }
         if !match.holdsSnapshot { spare = match }
@@ -254,8 +254,8 @@ extension FollowerScheduler {
         for outcome in report.outcomes {
             guard let index = index(of: outcome.follower) else { continue }
             if outcome.failure != nil { failed.append(buffers[index].subscription) }
-            let found = entries(of: outcome, for: index, journal)
-            finish(task, of: index, found: found, resumingAt: outcome.resumePosition, journal)
+            let found = entries(of: outcome)
+            finish(task, of: index, found: found, resumingAt: outcome.resumePosition)
         }
         for id in report.pending ?? [] {
             if let index = index(of: id) { followers[index].isPending = true }
@@ -267,18 +267,16 @@ extension FollowerScheduler {
                 isFinished = false
                 continue
             }
-            finish(task, of: index, journal)
+            finish(task, of: index)
         }
         unreported.removeAll { $0 == task.id }
         if isFinished { tasks.removeAll { $0.id == task.id } }
         return failed
     }
 
-    private func entries(of outcome: ChangeMatchOutcome, for index: Int, _ journal: ChangeJournal)
-        -> [Entry]
-    {
+    private func entries(of outcome: ChangeMatchOutcome) -> [Entry] {
         func entry(_ content: Entry.Content, at offset: UInt64) -> Entry {
-            Entry(next: offset + 1, time: time(at: offset, for: index, journal), content: content)
+            Entry(next: offset + 1, content: content)
         }
         var found: [Entry] = []
         for (number, offset) in outcome.positions.enumerated() {
@@ -290,21 +288,15 @@ extension FollowerScheduler {
         return found
     }
 
-    /// The time of an entry in a follower's task, or an earlier one if it has been trimmed since.
-    private func time(at offset: UInt64, for index: Int, _ journal: ChangeJournal) -> WallTime {
-        offset >= journal.oldest ? journal.time(at: offset) : followers[index].position.time
-    }
-
     /// Buffers a follower's hits and the notices that concern it, and advances it past them.
     @inline(__always)
     private mutating func finish(
         _ task: PendingTask, of index: Int, found: [Entry] = [],
-        resumingAt resume: UInt64? = nil, _ journal: ChangeJournal
+        resumingAt resume: UInt64? = nil
     ) {
-        var end = task.end
-        if let resume { end = (resume, time(at: resume, for: index, journal)) }
+        let end = resume ?? task.end
         if !found.isEmpty || !task.notices.isEmpty {
-            buffer(found, task, upTo: end.offset, for: index)
+            buffer(found, task, upTo: end, for: index)
         }
         var follower = followers[index]
         let keepsUp = resume == nil && !follower.isFull
@@ -319,7 +311,7 @@ extension FollowerScheduler {
     private mutating func buffer(
         _ found: [Entry], _ task: PendingTask, upTo end: UInt64, for index: Int
     ) {
-        let (buffer, start) = (buffers[index], followers[index].position.offset)
+        let (buffer, start) = (buffers[index], followers[index].position)
         var found = found
         for (notice, type) in task.notices
         where notice.next > start && notice.next <= end && buffer.selects(notice, of: type) {
@@ -341,7 +333,7 @@ extension FollowerScheduler {
     mutating func serve(_ source: ActiveJournal, _ context: inout NodeContext) {
         let oldest = source.entries.oldest
         for index in followers.indices
-        where followers[index].needsService || followers[index].position.offset < oldest {
+        where followers[index].needsService || followers[index].position < oldest {
             serve(index, source, &context)
             followers[index].needsService =
                 !buffers[index].isEmpty || !followers[index].isAtHead
@@ -352,7 +344,7 @@ extension FollowerScheduler {
     private mutating func serve(_ index: Int, _ source: ActiveJournal, _ context: inout NodeContext)
     {
         let (journal, buffer) = (source.entries, buffers[index])
-        let (subscription, offset) = (buffer.subscription, followers[index].position.offset)
+        let (subscription, offset) = (buffer.subscription, followers[index].position)
         if offset == journal.head { followers[index].isAtHead = true }
         subscription.awaitsStep =
             !buffer.isEmpty || offset < journal.oldest
@@ -360,7 +352,7 @@ extension FollowerScheduler {
         guard subscription.hasCredit else { return }
         // The hits from before a hole are sent first.
         if offset < journal.oldest, !followers[index].isInTask, buffer.isEmpty {
-            followers[index].position = (journal.oldest, journal.time(at: journal.oldest))
+            followers[index].position = journal.oldest
             (followers[index].isAtHead, followers[index].isUpToDate) = (false, false)
             subscription.followsHole = true
         }
@@ -374,9 +366,6 @@ extension FollowerScheduler {
     private mutating func send(
         to index: Int, withEntries: Bool, _ source: ActiveJournal, _ context: inout NodeContext
     ) {
-        if followers[index].position.offset == source.entries.head {
-            followers[index].position.time = source.entries.now
-        }
         buffers[index].send(
             withEntries: withEntries, searchedUpTo: followers[index].position,
             isAtHead: followers[index].isAtHead, source, &context)

@@ -22,6 +22,8 @@ struct JournalService {
 
     private var activeUntil = Instant.start
     private var nextAnnouncement = Instant.start
+    /// When a probe last caused a comparison with the other owners.
+    private var comparedAt = Instant.start
     /// The head of the journal at the last pass, and the earliest time of the next pass.
     private var passedHead: UInt64 = 0
     private var nextPass = Instant.start
@@ -37,7 +39,6 @@ struct JournalService {
 
     /// Passes new entries to the subscriptions, and sends the batches that are due.
     mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
-        journal?.updateSyncState(replica)
         guard let journal, !subscriptions.isEmpty else { return }
         let (entries, now) = (journal.entries, context.now.instant)
         let hasWork = entries.head != passedHead || hasPendingPass(entries)
@@ -82,6 +83,7 @@ struct JournalService {
         startIfRequested(&context, &replica)
         guard let entries = journal?.entries else { return }
         entries.updateIndex(leaving: Self.maxUnindexed)
+        journal?.updateCoverage(context, replica)
         let limit = context.now.instant - context.timeouts.idleStream
         close(where: { !$0.hasCredit && $0.lastActivity <= limit }, &context)
         guard !subscriptions.isEmpty else {
@@ -89,7 +91,6 @@ struct JournalService {
             return
         }
         renewActivation(&context, &replica)
-        journal?.updateCoverage(context, replica)
         followers.requestProgress()
         step(&context, replica)
     }
@@ -118,22 +119,14 @@ extension JournalService {
     private mutating func startIfRequested(
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard journal == nil, context.now.instant < activeUntil, Self.hasClusterTime(context)
+        // Until it knows the time, a restarted node covers no partition and could not be a witness.
+        guard journal == nil, context.now.instant < activeUntil,
+            context.time.isKnown || context.isSoleOwner
         else { return }
         journal = ActiveJournal(&context)
         replica.keyChanges.journal = journal?.entries
         (router, pacing, passedHead) = (ChangeRouter(), PassPacing(), 0)
         context.log(.info, "journal-started")
-    }
-
-    /// Whether `context.now` is the cluster time. Readers compare the times of different journals,
-    /// so none may start under a wrong local clock.
-    private static func hasClusterTime(_ context: borrowing NodeContext) -> Bool {
-        guard context.time.isKnown else { return context.isSoleOwner }
-        // The time may have become known since the clock was read for this event.
-        var time = context.time
-        let error = time.corrected(context.now).wall - context.now.wall
-        return max(error, .zero - error) <= ClusterTime.tolerance
     }
 
     /// Sends the remaining time of the activation to a peer, if there is any.
@@ -208,7 +201,6 @@ extension JournalService {
         _ reports: [ChangeMatchReport], _ context: inout NodeContext,
         _ replica: borrowing LocalReplica
     ) {
-        journal?.updateSyncState(replica)
         guard let journal else { return }
         for report in reports {
             for failed in followers.record(report, journal.entries) {
@@ -266,42 +258,92 @@ extension JournalService {
         }
         var items: [JournalInspectReply.Item] = []
         for (key, hash) in zip(message.keys, hashes) {
-            let interval = journal?.interval(of: hash.partition, context, replica)
-            let (floor, kinds) = (offset == nil ? nil : interval?.floor, unread?[key])
-            let item = key.bytes.withUnsafeBytes {
-                inspect($0, hash, from: offset ?? 0, floor: floor, unread: kinds, replica)
+            var item = key.bytes.withUnsafeBytes {
+                inspect($0, hash, for: message, from: offset, unread: unread?[key], replica)
             }
+            if offset != nil { item.floor = journal?.floor(of: hash.partition)?.time }
             items.append(item)
         }
         return JournalInspectReply(items: items)
     }
 
     private func inspect(
-        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, from offset: UInt64, floor: WallTime?,
-        unread: UnreadEntries.Kinds?, _ replica: borrowing LocalReplica
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, for message: JournalInspectMessage,
+        from offset: UInt64?, unread: UnreadEntries.Kinds?, _ replica: borrowing LocalReplica
     ) -> JournalInspectReply.Item {
         var item = JournalInspectReply.Item(
             state: replica.store.find(key, hash).map(ChangedState.init(stored:)),
-            floor: floor, stablePoint: replica.horizons[hash.partition].stable)
+            stablePoint: replica.horizons[hash.partition].stable)
         if item.state == nil, replica.store.evictionLimit(of: key, hash.partition) != nil {
             item.stablePoint = HybridTimestamp(rawValue: 0)
         }
         guard let entries = journal?.entries else { return item }
-        // A version that is too recent to have been copied in bulk or trimmed needs no lookup.
-        if let unread, let floor, let written = item.state?.version.clock.wall,
-            written > max(floor, entries.oldestTime + VersionClock.tolerance)
-        {
-            item.isInJournal = true
+        // A version above all that were copied in bulk or precede the reader needs no lookup.
+        if let floor = journal?.floor(of: hash.partition), let clock = item.state?.version.clock {
+            item.wasJournaled = clock > max(floor.priorClock, message.priorClock)
+        }
+        if item.wasJournaled, let unread {
             (item.isUnread, item.isExpiryUnread) = (unread.hasWrite, unread.hasExpiry)
             return item
         }
         let (write, expiry) = entries.latestEntries(of: key, hash)
-        item.isUnread = write.map { $0.offset >= offset } ?? false
-        item.isExpiryUnread = expiry.map { $0.offset >= offset } ?? false
+        item.isUnread = write.map { $0.offset >= offset ?? 0 } ?? false
+        item.isExpiryUnread = expiry.map { $0.offset >= offset ?? 0 } ?? false
         if item.state == nil, let latest = expiry ?? write, latest.version > entries.flushedUpTo {
             item.state = ChangedState(latest)
         }
-        item.isInJournal = write != nil && write?.version == item.state?.version
+        let version = item.state?.version
+        if let write, write.offset >= message.firstOffset, write.version == version {
+            item.wasJournaled = true
+        }
+        if let expiry, expiry.offset >= message.firstOffset, expiry.version == version {
+            item.wasExpiryJournaled = true
+        }
         return item
+    }
+}
+
+// Probes.
+extension JournalService {
+    /// Returns the reply to a probe, or nil if the journal is off.
+    ///
+    /// - Parameter verified: For each peer and partition, when anti-entropy last found the records
+    ///   of both nodes to be equal.
+    mutating func probe(
+        _ message: JournalProbeMessage, _ verified: [NodeID: [Instant?]],
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> JournalProbeReply? {
+        journal?.updateCoverage(context, replica)
+        guard let journal else { return nil }
+        var reply = JournalProbeReply(
+            head: JournalPosition(journal: journal.id, offset: journal.entries.head),
+            coverageVersion: journal.coverage.version)
+        let settledBefore = context.now.instant - context.timeouts.operation
+        for partition in message.partitions.elements {
+            guard let floor = journal.coverage[partition]?.floor else { continue }
+            let start = max(floor, message.enteredAt)
+            if start < settledBefore { reply.settled.insert(partition) }
+            for (peer, times) in verified where times[Int(partition.number)] ?? .start > start {
+                reply.matches[peer, default: PartitionSet()].insert(partition)
+            }
+        }
+        return reply
+    }
+
+    /// Returns true if this node should compare its records with the other owners, so that a later
+    /// probe finds matches. The pauses grow with the time for which the reader has been waiting.
+    mutating func takeDueComparison(
+        for message: JournalProbeMessage, _ context: borrowing NodeContext
+    ) -> Bool {
+        let (now, coverage) = (context.now.instant, journal?.coverage)
+        // During a rebalance the former owners hand over, and comparisons would slow the moves.
+        guard context.topology?.plan == nil,
+            let floor = message.partitions.elements.compactMap({ coverage?[$0]?.floor }).max()
+        else { return false }
+        let age = now - max(floor, message.enteredAt)
+        let pause = min(max(.milliseconds(200), age / 4), .seconds(10))
+        guard now - comparedAt >= pause else { return false }
+        comparedAt = now
+        return true
     }
 }

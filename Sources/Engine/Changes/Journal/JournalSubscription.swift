@@ -27,7 +27,7 @@ final class JournalSubscription {
     /// Whether the last batch had `isAtHead`.
     private(set) var hasReportedHead = false
     private var nextBatch: UInt64 = 0
-    private var sentCoverage: (version: UInt64, at: Instant)?
+    private var sentCoverage: (version: Instant, at: Instant)?
 
     /// The age at which credit is used for a batch without entries. It is checked every 100 ms.
     private static let progressDelay = JournalBatchMessage.progressInterval - .milliseconds(100)
@@ -61,13 +61,13 @@ final class JournalSubscription {
         var batch = batch
         let now = context.now.instant
         (batch.number, batch.followsHole) = (nextBatch, followsHole)
-        (batch.reached.journal, batch.isInSync) = (source.id, source.isInSync)
-        (batch.oldest, batch.oldestTime) = (source.entries.oldest, source.entries.oldestTime)
+        (batch.reached.journal, batch.oldest) = (source.id, source.entries.oldest)
+        batch.sentAt = now
         let isCoverageDue = sentCoverage.map {
-            $0.version != source.coverageVersion && now >= $0.at + Self.progressDelay
+            $0.version != source.coverage.version && now >= $0.at + Self.progressDelay
         }
         if isCoverageDue ?? true {
-            (batch.coverage, sentCoverage) = (source.coverage, (source.coverageVersion, now))
+            (batch.coverage, sentCoverage) = (source.coverage, (source.coverage.version, now))
         }
         if followsHole { context.metrics.journal.holes += 1 }
         context.metrics.journal.sentEntries += UInt64(batch.entries.count)
@@ -97,14 +97,14 @@ extension ChangeFilter {
 
 extension JournalBatchMessage.Entry {
     init(_ content: Content, of entry: ChangeJournal.Entry) {
-        self.init(next: entry.offset + 1, time: entry.time, content: content)
+        self.init(next: entry.offset + 1, content: content)
     }
 
     /// The approximate size in a batch, in bytes.
     var encodedSize: Int {
         switch content {
-        case .change(let key, _), .unsearched(let key, _): 45 + key.bytes.count
-        case .flush: 33
+        case .change(let key, _), .unsearched(let key, _): 37 + key.bytes.count
+        case .flush: 25
         case .hit(let hit):
             hit.lines.reduce(64 + hit.key.bytes.count) {
                 $0 + 16 + $1.bytes.count + 8 * $1.matches.count

@@ -1,0 +1,45 @@
+import GrepvineDistCore
+
+/// Decides when a journal becomes a witness of a partition (rule F4, design decision 0118).
+///
+/// A *witness* has left out no change that the reader lacks. The journals in which a reader starts
+/// are witnesses until they have a hole. Any other journal becomes one when the reader has received
+/// from witnesses what that node may have stored unseen. The order of events on different nodes
+/// comes from probes and epochs, never from their clocks.
+struct WitnessRule {
+    let sources: [FeedSource]
+
+    /// - Parameter intersection: The number of owners that include a member of every quorum.
+    func admits(_ source: FeedSource, for partition: Partition, intersection: Int) -> Bool {
+        guard let progress = source.progress, let interval = source.coverage?[partition] else {
+            return false
+        }
+        // The evidence is from an earlier round, so it precedes every probe that has been passed.
+        var evidence = source.evidence
+        if let known = evidence,
+            known.head.journal != progress.position.journal
+                || known.coverageVersion < interval.floor
+        {
+            evidence = nil
+        }
+        let takeover = interval.floor > progress.enteredAt ? interval.takeover : nil
+        var (current, former) = (0, 0)
+        for witness in sources {
+            guard let witnessed = witness.witnessedInterval(of: partition),
+                witnessed.end.map(witness.hasPassed) ?? witness.hasPassedProbe
+            else { continue }
+            // The witness has had every record that the node held after its hole.
+            if evidence?.matches[witness.node]?.contains(partition) == true { return true }
+            if let end = witnessed.end {
+                // No owner gives up a partition before its latest new owner has taken over.
+                if let takeover, end.epoch >= takeover.epoch { former += 1 }
+            } else if evidence != nil {
+                current += 1
+            }
+        }
+        // A write that the node stored unseen may reach the rest of its quorum until it times out,
+        // or until a handover has ended its epoch.
+        guard former > 0 || evidence?.settled.contains(partition) == true else { return false }
+        return current + former >= takeover?.intersection ?? intersection
+    }
+}
