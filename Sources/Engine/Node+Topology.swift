@@ -47,10 +47,10 @@ extension Node {
             if old == nil || new.plan == nil { antiEntropy.start(with: peer.id, &context) }
         }
         journalService.adoptTopology(after: old, context, replica)
+        applySettings(of: new, after: old)
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
         reroute(changed)
-        applySettings(of: new, after: old)
         access.adopt(new, after: old, &context)
         formation.updateMetadata(&context, replica)
         reporter.broadcastIfChanged(&context, replica)

@@ -192,6 +192,12 @@ public struct NodeConfiguration: Sendable {
         case forgottenRemovals
         /// Automatic removal counts the time in which the judging node was cut off.
         case countedIsolation
+        /// A deadline passes although the link is still delivering the reply (violates A4).
+        case fixedDeadlines
+        /// Recovery gets no more memory than ordinary writes (violates R5).
+        case unreservedRecovery
+        /// A move whose receiver has run out of space is never tried again.
+        case abandonedMoves
         /// Invalidations are lost without a gap in the sequence numbers (violates N1).
         case lostInvalidations
         /// A near cache takes its keys as current when a batch arrives (violates N1).

@@ -105,12 +105,14 @@ extension Simulator {
         for machine in machines { checkPrefixLookup(on: machine) }
         run(until: now + 3 * Self.second)
         suspendFollowers()
+        checkFullRecoveries()
         deleteBallast()
         wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
         withCalmNearCaches(runFinalReads)
         checkChunks()
         withCheckedFollowers(checkRedisHistory)
         checkSpans()
+        checkSlowTransfer()
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
     }
@@ -125,6 +127,10 @@ extension Simulator {
         if plan.hasNearCaches { count("run with near caches") }
         if plan.hasFollowers { count("run with followers") }
         if plan.fullMemory != nil { count("run with full memory") }
+        if plan.fullMemory != nil, plan.topologyScript != nil {
+            count("run with full memory and topology changes")
+        }
+        if plan.bandwidth != nil { count("run with slow links") }
         if !plan.allowsFastPath { count("run without fast path") }
     }
 

@@ -111,8 +111,12 @@ extension AntiEntropy {
         switch peerStates[peer]?.stage {
         case .idle: compareRoots(with: peer, &context, replica)
         case .awaitingRecheck(let partitions): recheck(partitions, peer, &context, replica)
-        // The peer did not reply to the comparison request in time.
-        case .comparing, .rechecking: scheduleNextComparison(peer, wasInSync: false, &context)
+        case .comparing, .rechecking:
+            if let sentAt = peerStates[peer]?.requestSentAt, context.linkTime(of: peer) <= sentAt {
+                return update(peer) { $0.deadline = context.now.instant + context.timeouts.retry }
+            }
+            // The peer did not reply to the comparison request in time.
+            scheduleNextComparison(peer, wasInSync: false, &context)
         case .reconciling:
             update(peer) { $0.deadline = .distantFuture }
             startExchanges(&context, replica)

@@ -329,14 +329,15 @@ extension AntiEntropy {
 
     /// Removes the snapshots, fetches and exchanges that have timed out.
     mutating func expireExchanges(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
-        for id in snapshots.keys.sorted() where isSnapshotExpired(id, context.now.instant) {
+        for id in snapshots.keys.sorted() where isSnapshotExpired(id, context.linkTime(of: id.peer))
+        {
             snapshots[id] = nil
         }
-        for id in fetches.keys.sorted() where isFetchOverdue(id, context.now.instant) {
+        for id in fetches.keys.sorted() where isFetchOverdue(id, context.linkTime(of: id.peer)) {
             fetches[id] = nil
         }
         for (id, exchange) in exchanges.sorted(by: { $0.key < $1.key })
-        where exchange.deadline <= context.now.instant {
+        where exchange.deadline <= context.linkTime(of: id.peer) {
             finish(id, &context, replica)
         }
     }

@@ -109,3 +109,13 @@ extension PendingRead.Purpose {
         return PaxosPrepareMessage(ballot, for: id)
     }
 }
+
+extension PendingRead {
+    /// Whether the read has timed out. A read for the change feed outlasts its deadline while a
+    /// reply is in transit, because the feed cannot continue without the value (rule A4).
+    func isOverdue(_ context: borrowing NodeContext) -> Bool {
+        guard deadline <= context.now.instant else { return false }
+        guard case .feed = purpose else { return true }
+        return outstanding.allSatisfy { deadline <= context.linkTime(of: $0.owner) }
+    }
+}

@@ -176,10 +176,10 @@ struct ReadPath: ~Copyable {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         if let index = fastPath.index(of: id) { return fallBack(index, &context, &replica) }
-        guard let deadline = generalPath[id]?.deadline else { return }
+        guard let isOverdue = generalPath[id]?.isOverdue(context) else { return }
         // Do not trust a reply after the deadline: this node may have been paused, and the replica
         // may have lost its data since.
-        guard context.now.instant < deadline else { return handleTimer(id, &context, &replica) }
+        guard !isOverdue else { return handleTimer(id, &context, &replica) }
         // The replica is in another epoch. The read restarts when this node adopts that epoch, and
         // is hedged or resent if the replica is behind (rule M1).
         guard let reply else { return }
@@ -242,14 +242,14 @@ struct ReadPath: ~Copyable {
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard let read = generalPath[id] else { return }
-        if read.deadline <= context.now.instant {
+        if read.isOverdue(context) {
             if let step = generalPath[id]?.coordinator.timeOut() {
                 proceed(id, step, &context, &replica)
             }
             return
         }
-        let interval = context.timeouts.retry
-        context.timers.add(.read(id), due: min(read.deadline, context.now.instant + interval))
+        let (now, next) = (context.now.instant, context.now.instant + context.timeouts.retry)
+        context.timers.add(.read(id), due: now < read.deadline ? min(read.deadline, next) : next)
         generalPath[id]?.startedAt = nil
         for request in read.outstanding { context.recordTimeout(of: request.owner) }
         if let step = generalPath[id]?.coordinator.abortOnConflict(), step != .wait {
@@ -258,8 +258,9 @@ struct ReadPath: ~Copyable {
         if let hedge = generalPath[id]?.coordinator.hedge() {
             sendRequests([hedge], for: id, &context, &replica)
         }
-        generalPath[id]?.outstanding = []
-        sendRequests(read.outstanding, for: id, &context, &replica)
+        generalPath[id]?.outstanding.removeAll { !context.isBacklogged($0.owner) }
+        let lost = read.outstanding.filter { !context.isBacklogged($0.owner) }
+        sendRequests(lost, for: id, &context, &replica)
         if let step = generalPath[id]?.coordinator.hedgeRepair() {
             proceed(id, step, &context, &replica)
         }

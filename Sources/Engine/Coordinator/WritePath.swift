@@ -357,7 +357,7 @@ struct WritePath: ~Copyable {
         for owner in missing where !write.coordinator.hasReply(from: owner) {
             context.recordTimeout(of: owner)
         }
-        let waiting = missing.filter { !context.peers.isBlocked($0) }
+        let waiting = missing.filter { !context.peers.isBlocked($0) && !context.isBacklogged($0) }
         send(id, to: waiting, isFirst: false, &context, &replica)
     }
 

@@ -209,10 +209,11 @@ extension GrepCoordinator {
     mutating func onSearchTimer(_ id: UInt64, _ context: inout NodeContext) {
         guard let search = localSearches[id] else { return }
         let end = search.lastUse + context.timeouts.idleStream
-        if end <= context.now.instant {
+        if end <= context.linkTime(of: search.peer) {
             closeSearch(id, &context)
         } else {
-            context.timers.add(.localSearch(id), due: end)
+            let retry = context.now.instant + context.timeouts.retry
+            context.timers.add(.localSearch(id), due: end > context.now.instant ? end : retry)
         }
     }
 }

@@ -200,7 +200,7 @@ extension GrepCoordinator {
             return pump(id, &context, replica)
         }
         for source in stream.sources
-        where source.isWaiting && source.deadline <= context.now.instant {
+        where source.isWaiting && source.deadline <= context.linkTime(of: source.owner) {
             fail(search: source.search, &context, replica)
         }
         hedge(id, &context, replica)

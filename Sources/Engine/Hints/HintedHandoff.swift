@@ -237,8 +237,9 @@ extension HintedHandoff {
         }
         for owner in ownersWithHints {
             let oldest = context.now.instant - context.configuration.hints.maxAge
+            let linkTime = context.linkTime(of: owner)
             let expired = update(owner) { target in
-                let overdue = target.overdue(at: context.now.instant)
+                let overdue = target.overdue(at: linkTime)
                 for requestID in overdue { target.requeue(requestID) }
                 if !overdue.isEmpty { target.backOff(now: context.now.instant) }
                 return target.expire(before: oldest)

@@ -9,6 +9,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case readReply = 35
     case topologyPull = 36
     case topology = 37
+    /// Reports that the sender is in the middle of receiving a frame.
+    case partialFrame = 39
     /// Anti-entropy: owners compare the Merkle trees of the partitions that they share.
     case merkleCompare = 40
     case merkleCompareReply = 41
@@ -139,6 +141,7 @@ extension PeerMessageKind {
         case .readReply: ReadReplyMessage.self
         case .topologyPull: TopologyPullMessage.self
         case .topology: TopologyMessage.self
+        case .partialFrame: PartialFrameMessage.self
         case .merkleCompare: MerkleCompareMessage.self
         case .merkleCompareReply: MerkleCompareReplyMessage.self
         case .pull: RecoveryPullMessage.self

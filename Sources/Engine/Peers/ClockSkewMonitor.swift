@@ -64,6 +64,7 @@ extension ClockSkewMonitor {
             let pending = self.pending[peer]?[index]
         else { return }
         self.pending[peer]?.removeFirst(index + 1)
+        context.recordAnswer(from: peer, sentAt: pending.at)
         // A starting node also advances its hybrid logical clock to the peer's: if all wall clocks
         // were once ahead, existing versions may be later than the cluster time.
         if !context.time.isKnown, message.reading.clusterTime != nil {

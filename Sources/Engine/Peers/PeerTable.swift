@@ -92,8 +92,9 @@ package struct PeerState {
     var report: MemberReport?
     /// Whether `report` has arrived since the connection was last lost.
     var isReportCurrent = false
-    /// When the last frame from the peer arrived.
+    /// When the last frame from the peer arrived, or part of one.
     var lastFrameAt: Instant
+    var link = LinkProgress()
     /// Whether the peer has connected and this node is still dialing back. Replies are buffered
     /// meanwhile.
     package internal(set) var isDialingBack = false

@@ -5,7 +5,7 @@ extension ClusterView {
     /// Reports the current topology, what holds up its plan, and why the candidates wait.
     func report(autoJoin: Bool) -> TopologyReport {
         var report = report(of: topology)
-        report.obstacles = obstacles
+        report.obstacles = obstacles + stalledRecoveries
         guard !candidates.isEmpty else { return report }
         let (admission, reason) = admission(autoJoin: autoJoin)
         report.waiting = candidates.map {
@@ -34,6 +34,14 @@ extension ClusterView {
         var report = TopologyReport(topology: topology, members: members)
         report.partitionBytes = partitionBytes
         return report
+    }
+
+    /// Describes the members that cannot finish their recovery for lack of space.
+    private var stalledRecoveries: [String] {
+        topology.members.filter {
+            condition(of: $0.id) == .recovering
+                && reports[$0.id]?.flags.contains(.isOutOfSpace) == true
+        }.map { "\(name(of: $0)) is recovering, but \(ReplicaRecovery.spaceAdvice)" }
     }
 
     private func condition(of node: NodeID) -> TopologyReport.Condition {

@@ -36,8 +36,10 @@ struct LocalMoves {
     }
 
     /// Whether a purge of tombstones would make a learner start its copy again (rule T5).
-    func delaysPurge(of partition: Partition, at now: Instant) -> Bool {
-        !purgeDelays.isEmpty && purgeDelays[partition].map { now < $0 } ?? false
+    func delaysPurge(of partition: Partition, _ context: borrowing NodeContext) -> Bool {
+        guard !purgeDelays.isEmpty, let end = purgeDelays[partition] else { return false }
+        let learner = context.topology?.nextMove(of: partition)?.destination
+        return context.linkTime(of: learner ?? context.id) < end
     }
 
     mutating func delayPurge(of partition: Partition, until end: Instant) {

@@ -105,7 +105,9 @@ extension Node {
         if recovery.isReceiving || replica.moves.awaitsCheckpoint {
             report.flags.insert(.isReceiving)
         }
-        if recovery.moves.isOutOfSpace { report.flags.insert(.isOutOfSpace) }
+        if recovery.moves.isOutOfSpace || recovery.lacksSpace(replica) {
+            report.flags.insert(.isOutOfSpace)
+        }
         if context.votes != nil { report.flags.insert(.isVoter) }
         (report.epoch, report.settingsVersion) = (context.epoch, topology?.settings.version ?? 0)
         (report.copied, report.caughtUp) = (replica.moves.copied, replica.moves.caughtUp)

@@ -66,7 +66,9 @@ extension ReplicaRecovery {
     /// Retries the moves that have failed. Must be called periodically.
     mutating func tickMoves(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         if moves.postponed.isEmpty { moves.avoidedSources = [] }
-        moves.postponed = PartitionSet()
+        if !moves.isOutOfSpace || context.configuration.plantedBug != .abandonedMoves {
+            moves.postponed = PartitionSet()
+        }
         syncCatchUps(&replica)
         advanceMoves(&context, &replica)
     }
@@ -196,16 +198,18 @@ extension ReplicaRecovery {
     private mutating func sendThrottledPulls(
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        while let next = moves.throttled.first {
-            // A joint phase must be short, and few catch-ups need more than one small page.
-            let isUrgent = next.purpose == .catchUp && next.cursor == 0
+        while case let busy = busySources,
+            let index = moves.throttled.firstIndex(where: { $0.isUrgent || !busy.contains($0.peer) }
+            )
+        {
+            let isUrgent = moves.throttled[index].isUrgent
             let readyAt = moves.pacer.readyAt(context)
             guard isUrgent || readyAt <= context.now.instant else {
                 moves.resumeAt = min(moves.resumeAt, readyAt)
                 context.metrics.rebalance.throttledRequests += 1
                 return
             }
-            var pull = moves.throttled.removeFirst()
+            var pull = moves.throttled.remove(at: index)
             pull.chargedBytes = isUrgent ? 0 : moves.pacer.recordRequest(context)
             requestPage(of: pull, &context, replica)
         }

@@ -12,7 +12,8 @@ struct ReplicaRecovery {
         let purpose: RecoveryPullMessage.Purpose
         var cursor: UInt64 = 0
         let startedAt: Instant
-        var deadline = Instant.start
+        /// When the outstanding page was requested.
+        var requestedAt = Instant.start
         /// The local records when the digests were found to differ; nil until then.
         var fingerprints: [UInt64]?
         /// The bytes that the rate limit has charged for the outstanding request.
@@ -23,6 +24,10 @@ struct ReplicaRecovery {
         /// Hashes of the keys copied so far.
         var keyHashes: [UInt64] = []
         var span: OpenSpan?
+
+        /// Whether the next request bypasses the rate limit and the source's window. A joint phase
+        /// must be short, and few catch-ups need more than one small page.
+        var isUrgent: Bool { purpose == .catchUp && cursor == 0 }
 
         init(
             _ partition: Partition, from peer: NodeID, for purpose: RecoveryPullMessage.Purpose,
@@ -52,11 +57,16 @@ struct ReplicaRecovery {
     private(set) var queue: [PullTask] = []
     private var queued: Set<PullTask> = []
     var active: [UInt64: PartitionPull] = [:]
+    private var windows = PullWindows()
+    /// The partitions whose latest recovery pull was rejected for lack of memory or disk space.
+    private var outOfSpace = PartitionSet()
     var moves = MovePulls()
     /// No further partition is dropped before this time.
     var nextDropAt = Instant.start
 
     static let maxConcurrentPulls = 8
+    static let spaceAdvice =
+        "out of memory or disk space; delete keys, or restart it with more space (--max-memory)"
 
     /// - Parameter previousBootDeadline: the time by which all operations involving this node's
     ///   previous boot have ended.
@@ -83,9 +93,24 @@ struct ReplicaRecovery {
         guard !queue.isEmpty,
             active.values.count(where: { $0.purpose == .recovery }) < Self.maxConcurrentPulls
         else { return nil }
-        let task = queue.removeFirst()
+        let busy = busySources
+        guard let index = queue.firstIndex(where: { !busy.contains($0.peer) }) else { return nil }
+        let task = queue.remove(at: index)
         queued.remove(task)
         return task
+    }
+
+    /// The sources that have as many pages in flight as their links can carry promptly.
+    var busySources: Set<NodeID> { windows.closed(pagesInFlight) }
+
+    private func pagesInFlight(from peer: NodeID) -> Int {
+        active.values.count { $0.peer == peer }
+    }
+
+    /// Whether a partition cannot finish its recovery for lack of memory or disk space.
+    func lacksSpace(_ replica: borrowing LocalReplica) -> Bool {
+        replica.recoveringCount > 0
+            && outOfSpace.elements.contains { !replica.partitions.countsForQuorum($0) }
     }
 
     /// Cancels the copies of partitions whose owners have changed, or whose local records have just
@@ -95,7 +120,10 @@ struct ReplicaRecovery {
     }
 
     /// Removes all queued and running pulls from `peer`.
-    mutating func removePeer(_ peer: NodeID) { removePulls { $1 == peer } }
+    mutating func removePeer(_ peer: NodeID) {
+        removePulls { $1 == peer }
+        windows.remove(peer)
+    }
 
     private mutating func removePulls(where isRemoved: (Partition, NodeID) -> Bool) {
         for task in queue where isRemoved(task.partition, task.peer) { queued.remove(task) }
@@ -197,6 +225,7 @@ extension ReplicaRecovery {
         nextRetry =
             replica.recoveringCount > 0
             ? context.now.instant + context.configuration.repair.interval : .distantFuture
+        if replica.recoveringCount > 0 { context.events.append(.metadataChanged) }
         resume(&context, replica)
     }
 
@@ -219,9 +248,9 @@ extension ReplicaRecovery {
         defer { context.enter(outer) }
         let (id, digest) = (context.nextID(), replica.store.digest(of: pull.partition))
         if digest == .empty, pull.fingerprints == nil { pull.fingerprints = [] }
-        pull.deadline = context.now.instant + context.timeouts.retry * (5 - pull.retriesLeft)
+        pull.requestedAt = context.now.instant
         active[id] = pull
-        context.timers.add(.pull(id), due: pull.deadline)
+        context.timers.add(.pull(id), due: pull.requestedAt + context.timeouts.retry)
         var message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
@@ -241,19 +270,28 @@ extension ReplicaRecovery {
         _ pull: PartitionPull, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard pull.purpose != .recovery else { return requestPage(of: pull, &context, replica) }
-        moves.throttled.insert(pull, at: pull.purpose == .catchUp ? 0 : moves.throttled.count)
+        // A slow source sends one partition after the other, so that no copy stays idle for long.
+        let place =
+            windows.isLimited(pull.peer)
+            ? moves.throttled.count { $0.purpose == .catchUp } : moves.throttled.count
+        moves.throttled.insert(pull, at: pull.purpose == .catchUp ? 0 : place)
         advanceMoves(&context, &replica)
     }
 
-    /// Requests an overdue page again. After a few attempts the partition is left for later.
+    /// Checks on a page that has not arrived. It is requested again only if the peer has answered a
+    /// later request, so that it cannot be in transit (rule A4). After a few attempts, or if the
+    /// link delivers nothing, the partition is left for later.
     mutating func handlePullTimeout(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard var pull = active[id], pull.deadline <= context.now.instant else { return }
+        guard var pull = active[id] else { return }
+        let isLost = context.hasAnswered(pull.peer, after: pull.requestedAt)
+        let deadline = pull.requestedAt + context.timeouts.operation
+        guard isLost || deadline <= context.linkTime(of: pull.peer) else {
+            return context.timers.add(.pull(id), due: context.now.instant + context.timeouts.retry)
+        }
         active[id] = nil
-        guard pull.retriesLeft > 0, context.isReachable(pull.peer) || pull.purpose == .recovery,
-            context.peers[pull.peer]?.isConnected == true
-        else {
+        guard isLost, pull.retriesLeft > 0 else {
             if pull.purpose != .recovery { moves.avoidedSources.insert(pull.peer) }
             return endPull(pull, isComplete: false, &context, &replica)
         }
@@ -271,6 +309,8 @@ extension ReplicaRecovery {
             let (message, records) = RecoveryPullReplyMessage.decode(body),
             var pull = active.removeValue(forKey: id)
         else { return }
+        context.recordAnswer(from: peer, sentAt: pull.requestedAt)
+        windows.recordReply(to: pull, inFlight: pagesInFlight(from: peer) + 1, context)
         pull.span?.add(records.count, to: "grepvine.received_bytes")
         if pull.purpose != .recovery {
             context.metrics.rebalance.receivedBytes += UInt64(records.count)
@@ -315,9 +355,15 @@ extension ReplicaRecovery {
         journal?.isPaused = true
         defer { journal?.isPaused = false }
         if journal != nil { context.events.append(.journalBypassed(partition)) }
+        // The other owners may have accepted writes that this one refused, so its share can exceed
+        // its limit. Quorums depend on it, unlike on a node to which the partition is only moving.
+        let mayUseReserve =
+            (pull.purpose == .recovery || context.isEstablishedOwner(of: partition))
+            && context.configuration.plantedBug != .unreservedRecovery
         guard
             let merged = replica.mergeCopies(
                 records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,
+                admission: mayUseReserve ? .repair : .ordinary,
                 accepts: { $0 == partition }, &context)
         else {
             context.metrics.invalidFrames += 1
@@ -327,6 +373,7 @@ extension ReplicaRecovery {
         pull.keyHashes += merged.keyHashes + message.skippedKeys
         guard pull.purpose != .recovery else {
             context.metrics.recordsSynced += UInt64(merged.accepted)
+            if merged.isFull { outOfSpace.insert(partition) }
             return true
         }
         if !records.isEmpty { moves.isOutOfSpace = merged.isFull }
@@ -338,8 +385,15 @@ extension ReplicaRecovery {
         _ replica: inout LocalReplica
     ) {
         pull.span?.end(isComplete ? nil : .unavailable)
-        guard pull.purpose != .recovery else { return startPulls(&context, replica) }
-        finishMovePull(pull, isComplete: isComplete, &context, &replica)
+        startPulls(&context, replica)
+        guard pull.purpose == .recovery else {
+            return finishMovePull(pull, isComplete: isComplete, &context, &replica)
+        }
+        if isComplete { outOfSpace.remove(pull.partition) }
+        // Publish the number of partitions that are left for the next attempt.
+        if pendingCount == 0, replica.recoveringCount > 0 {
+            context.events.append(.metadataChanged)
+        }
     }
 
     /// Merges the peer's eviction history, which arrives with the last page.

@@ -125,7 +125,8 @@ extension LocalReplica {
 
     /// Merges a record that anti-entropy or recovery copied from another owner.
     mutating func merge(
-        copy record: RecordView, from sender: PurgeHorizon, _ merged: inout RepairMergeResult,
+        copy record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,
+        _ merged: inout RepairMergeResult,
         _ context: inout NodeContext
     ) {
         let hash = store.hash(of: record.key, partition: record.partition)
@@ -133,7 +134,7 @@ extension LocalReplica {
             merged.isComplete = false
             return
         }
-        switch store.merge(record, hash: hash, isCopy: true) {
+        switch store.merge(record, hash: hash, isCopy: true, admission: admission) {
         case .accepted:
             merged.accepted += 1
             if !promises.isEmpty, record.version.isReadModifyWrite {

@@ -44,7 +44,7 @@ extension LocalReplica {
     /// partition; the records before it remain merged.
     mutating func mergeCopies(
         _ bytes: UnsafeRawBufferPointer, from horizons: HorizonList,
-        collectingKeyHashes: Bool = false,
+        collectingKeyHashes: Bool = false, admission: WriteAdmission = .ordinary,
         accepts: (Partition) -> Bool, _ context: inout NodeContext
     ) -> RepairMergeResult? {
         var remaining = bytes
@@ -56,7 +56,9 @@ extension LocalReplica {
             if collectingKeyHashes {
                 merged.keyHashes.append(RecordStore.evictionKeyID(of: record.key))
             }
-            merge(copy: record, from: horizons[record.partition], &merged, &context)
+            merge(
+                copy: record, from: horizons[record.partition], admission: admission, &merged,
+                &context)
             remaining = UnsafeRawBufferPointer(rebasing: remaining[record.size...])
         }
         return merged

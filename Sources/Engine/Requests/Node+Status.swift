@@ -140,6 +140,7 @@ extension Node {
             }
             return peer.isConnected
                 ? clockSync.isUnresponsive(peer.id, for: threshold, now: now)
+                    && !context.isDelivering(peer.id)
                 : now - peer.disconnectedAt > threshold
         }
         guard !unreachable.isEmpty else { return nil }
@@ -161,6 +162,7 @@ extension Node {
         }
         if replica.recoveringCount > 0 {
             return "recovering \(replica.recoveringCount) partitions from their other owners"
+                + (recovery.lacksSpace(replica) ? ", but \(ReplicaRecovery.spaceAdvice)" : "")
         }
         return quorumLossReason ?? partitionLossReason
     }

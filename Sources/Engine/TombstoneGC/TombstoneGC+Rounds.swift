@@ -16,7 +16,7 @@ extension TombstoneGC {
             let partition = queue.popLast()
         {
             guard replica.state(of: partition, context).countsForQuorum,
-                !replica.moves.delaysPurge(of: partition, at: context.now.instant),
+                !replica.moves.delaysPurge(of: partition, context),
                 let participants = participants(of: partition, context),
                 limit > replica.horizons[partition].stable
             else { continue }

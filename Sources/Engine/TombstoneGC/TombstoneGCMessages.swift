@@ -67,7 +67,7 @@ struct HorizonProposeMessage: DecodablePeerMessage, Equatable {
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         guard node.context.admits(epoch: envelope.header.epoch, for: partition),
-            !node.replica.moves.delaysPurge(of: partition, at: node.now.instant)
+            !node.replica.moves.delaysPurge(of: partition, node.context)
         else { return }
         node.tombstoneGC.handlePropose(
             self, envelope.request, from: envelope.sender, &node.context, &node.replica)

@@ -39,6 +39,8 @@ package struct RPCSession {
     private var checkedFrames = 0
     /// Number of items in the current batch frame that have already been replied to.
     private var repliedItems = 0
+    /// How much of an incomplete frame the input held after the last call of `receive`.
+    private var partialBytes = 0
     /// The boot epoch from the peer's handshake, and the value of `PeerTable.bootsSeen` when that
     /// epoch was last checked. The check for a restart is repeated only when that counter changes.
     private var peerBoot: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
@@ -105,7 +107,12 @@ package struct RPCSession {
         // reply immediately.
         while wantsInput, output.count < RedisConnection.outputHighWaterMark {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
-            case .needMore: return
+            case .needMore:
+                if case .peer(let peer) = state, !input.isEmpty, input.count != partialBytes {
+                    node.context.recordPartialFrame(from: peer)
+                }
+                partialBytes = input.count
+                return
             case .invalid(let error):
                 node.record(invalidFrame: error.description, from: address)
                 state = .closing

@@ -112,6 +112,12 @@ package struct SimulationPlan: Sendable {
     /// A limit in bytes on the journal of changes that is too small for a follower's absences. Set
     /// in a quarter of the runs with followers.
     package private(set) var journalMemory: Int?
+    /// The bytes per second that each link carries during the faults. Such a run also ends with the
+    /// transfer of a large value over slow links.
+    package private(set) var bandwidth: Int?
+
+    /// The small memory limit in bytes, of whichever kind.
+    package var memoryLimit: Int? { evictingMemory ?? spillingMemory ?? fullMemory }
 
     /// Whether all clocks move back by seconds during each blackout. Set in a third of the runs
     /// that have followers and blackouts.
@@ -166,6 +172,7 @@ package struct SimulationPlan: Sendable {
         if revision >= 8 { applyRevision8(seed: seed) }
         guard revision >= 9 else { return }
         addRemovals(seed: seed)
+        addScarceResources(seed: seed)
         addUnsyncedLoss(seed: seed)
         addDatabaseFlushes(seed: seed)
         addClockRewinds(seed: seed)
@@ -180,7 +187,7 @@ package struct SimulationPlan: Sendable {
         }
         guard random.oneIn(4) else { return }
         let script = TopologyScript(removalsFrom: &random)
-        adopt(script, &random)
+        add(script, &random)
         if script.scenario == .twoOfFiveReplicas { replicas = 5 }
         guard script.scenario == .automaticRemoval else { return }
         // Other faults could keep a member away for so long that it is rightly removed.
@@ -205,6 +212,22 @@ package struct SimulationPlan: Sendable {
         var random = SeededGenerator(seed: seed ^ 18 << 56)
         guard hasFollowers, isPersistent, random.oneIn(3) else { return }
         (rewindsClocks, hasLargeClockSkew) = (true, true)
+    }
+
+    /// Adds slow links, and a departure during which the memory of the other members fills up.
+    private mutating func addScarceResources(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 15 << 56)
+        guard nodes > 1 else { return }
+        if !hasFollowers, !hasNearCaches, random.oneIn(4) {
+            bandwidth = random.pick([32 << 10, 128 << 10, 512 << 10])
+        }
+        guard fullMemory != nil, topologyScript == nil, random.oneIn(2) else { return }
+        var script = TopologyScript(&random)
+        while script.minMembers < 3 || ![.leave, .remove].contains(script.steps[0]) {
+            script = TopologyScript(&random)
+        }
+        fullMemory = 384 << 10
+        add(script, &random)
     }
 
     /// Adds followers.
@@ -232,10 +255,10 @@ package struct SimulationPlan: Sendable {
         sparesClocksAfterBlackout = true
         var random = SeededGenerator(seed: seed ^ 4 << 56)
         guard fullMemory == nil, random.oneIn(3) else { return }
-        adopt(TopologyScript(&random), &random)
+        add(TopologyScript(&random), &random)
     }
 
-    private mutating func adopt(_ script: TopologyScript, _ random: inout SeededGenerator) {
+    private mutating func add(_ script: TopologyScript, _ random: inout SeededGenerator) {
         (topologyScript, nodes) = (script, script.founders)
         let maxSkew: Int64 = hasLargeClockSkew ? 10_000 : 400
         (disks, skews) = ([], [])

@@ -21,6 +21,7 @@ struct FaultScheduleState {
 /// Injects and heals faults, like a Jepsen nemesis.
 extension Simulator {
     func beginFaults() {
+        network.bandwidth = plan.bandwidth
         faults = plan.faultSchedules.map { FaultScheduleState(schedule: $0) }
         for index in faults.indices {
             scheduleFault(index, within: faults[index].schedule.interval)

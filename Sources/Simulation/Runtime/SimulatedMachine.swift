@@ -141,6 +141,8 @@ enum SimulatedEvent {
     case datagram([UInt8], from: Int, to: Int)
     /// Complete frames arrive at one end of a connection.
     case frames([UInt8], SimulatedConnection, toCallee: Bool)
+    /// Part of a frame arrives over a slow link, at the node that accepted the connection.
+    case partialFrame(SimulatedConnection)
     case connect(machine: Int, boot: Int, peer: NodeID)
     /// The handshake of a connection times out.
     case handshakeTimeout(SimulatedConnection)
@@ -184,7 +186,8 @@ enum SimulatedEvent {
             toCallee ? connection.callee.machine : connection.caller.machine
         case .handshakeTimeout(let connection), .closedAtCaller(let connection):
             connection.caller.machine
-        case .closedAtCallee(let connection): connection.callee.machine
+        case .closedAtCallee(let connection), .partialFrame(let connection):
+            connection.callee.machine
         case .direct(let event): event.machine
         case .redis(let event): event.machine
         case .nearCache(let event): event.machine

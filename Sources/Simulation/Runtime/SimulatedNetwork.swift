@@ -20,18 +20,23 @@ package struct SimulatedNetwork {
 
     package let count: Int
     package var conditions = Conditions()
+    /// The bytes of frames per second that each directed link carries; nil for no limit.
+    package var bandwidth: Int?
     package private(set) var lost = 0
     package private(set) var duplicated = 0
     /// Base latency of each directed link, in nanoseconds.
     private var delays: [Int64]
     /// Number of active faults that block each directed link.
     private var blocks: [Int]
+    /// When each directed link has sent all of its frames, in nanoseconds.
+    private var idleTimes: [Int64]
     private var random: SeededGenerator
 
     package init(count: Int, seed: UInt64) {
         self.count = count
         random = SeededGenerator(seed: seed)
         blocks = Array(repeating: 0, count: count * count)
+        idleTimes = Array(repeating: 0, count: count * count)
         var delays: [Int64] = []
         for _ in 0..<count * count {
             delays.append(Int64.random(in: 50_000...2_000_000, using: &random))
@@ -53,10 +58,22 @@ package struct SimulatedNetwork {
         blocks[source * count + target] -= 1
     }
 
-    /// Removes all blocks and resets all fault probabilities.
+    func idleTime(from source: Int, to target: Int) -> Int64 { idleTimes[source * count + target] }
+
+    /// Queues bytes behind the others on a link, and returns the time during which it sends them.
+    mutating func occupy(from source: Int, to target: Int, bytes: Int, at now: Int64) -> Range<
+        Int64
+    > {
+        let start = max(now, idleTime(from: source, to: target))
+        let end = start + Int64(bandwidth.map { bytes * 1_000_000_000 / $0 } ?? 0)
+        idleTimes[source * count + target] = end
+        return start..<end
+    }
+
+    /// Removes all blocks and the limit on bandwidth, and resets all fault probabilities.
     package mutating func heal() {
         blocks = Array(repeating: 0, count: count * count)
-        conditions = Conditions()
+        (conditions, bandwidth) = (Conditions(), nil)
     }
 
     /// Decides how a message is delivered. Returns each copy's delay in nanoseconds and whether the

@@ -209,8 +209,10 @@ extension Simulator {
         // reporting "nothing was written" relies on an owner not accepting a copy of a write that
         // it has rejected (rule W4). Retries already test writes that are sent twice.
         if copies.count > 1, isWrite(bytes) { copies.removeLast() }
+        guard !copies.isEmpty, let sent = transmit(bytes.count, on: connection, toCallee: toCallee)
+        else { return }
         for copy in copies {
-            var time = now + copy.delay
+            var time = sent + copy.delay
             if copy.keepsOrder {
                 time = max(time, connection.lastArrival + 1)
                 connection.lastArrival = time

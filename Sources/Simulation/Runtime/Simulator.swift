@@ -166,6 +166,7 @@ final class Simulator {
             receive(bytes, from: source, at: target)
         case .frames(let bytes, let connection, let toCallee):
             receive(bytes, on: connection, toCallee: toCallee)
+        case .partialFrame(let connection): receivePartialFrame(on: connection)
         case .connect(let machine, let boot, let peer): connect(machine, boot: boot, peer)
         case .handshakeTimeout(let connection):
             if connection.link.state != .up { sever(connection) }

@@ -14,6 +14,7 @@ extension Simulator {
             run(until: now + Self.second / 4)
         }
         endFaults()
+        deleteBallast()
         // Ending the faults corrects the clocks. A cluster that began as a single node may then
         // reject writes for a minute (design decision 0031), and moves wait for abandoned promises.
         wait(until: "the operator's script to end", atMost: 90) { $0.clusterOperator.steps.isEmpty }

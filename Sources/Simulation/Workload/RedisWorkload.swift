@@ -43,7 +43,8 @@ struct RedisWorkload {
     static let registerKeys = [["a"], ["b"], ["x", "y", "z"]].map { $0.map { prefix + $0 } }
 
     let allowsEviction: Bool
-    private let fillsMemory: Bool
+    var fillsMemory: Bool
+    private let ballastRows: Range<Int>
     private let changesExpiries: Bool
     var registers = registerKeys.map { _ in LinearizabilityChecker() }
     var collections: [RedisCollection]
@@ -56,6 +57,8 @@ struct RedisWorkload {
         var random = SeededGenerator(seed: ~plan.seed)
         let evicts = plan.evictingMemory != nil
         (allowsEviction, fillsMemory) = (evicts, plan.fullMemory != nil)
+        // With more members, each holds a smaller part of the ballast.
+        ballastRows = 0..<(plan.topologyScript == nil ? 8 : 32)
         (changesExpiries, usesDatabases) = (plan.changesExpiries, plan.flushesDatabases)
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
@@ -74,7 +77,7 @@ struct RedisWorkload {
 
     /// Returns the operations of a random pipeline.
     mutating func pipeline(_ random: inout SeededGenerator) -> [RedisOperation] {
-        if fillsMemory, random.oneIn(5) { return Self.ballast(&random) }
+        if fillsMemory, random.oneIn(5) { return ballast(&random) }
         if changesExpiries, random.oneIn(5) { return changeExpiry(&random) }
         if usesDatabases, random.oneIn(4) { return useDatabase(&random) }
         var previousCalls: [Int: Int] = [:]
@@ -194,29 +197,28 @@ struct RedisWorkload {
 /// writes in descending order use almost all free space.
 extension RedisWorkload {
     private static let ballastExponents = 5...14
-    private static let ballastRows = 0..<8
 
     private static func ballastKey(_ row: Int, _ exponent: Int) -> String {
         "\(prefix)ballast:\(row):\(exponent)"
     }
 
     /// Returns a pipeline that fills the memory or, sometimes, frees part of it.
-    private static func ballast(_ random: inout SeededGenerator) -> [RedisOperation] {
+    private func ballast(_ random: inout SeededGenerator) -> [RedisOperation] {
         let row = Int.random(in: ballastRows, using: &random)
         guard !random.oneIn(3) else {
-            let key = ballastKey(row, Int.random(in: ballastExponents, using: &random))
+            let key = Self.ballastKey(row, Int.random(in: Self.ballastExponents, using: &random))
             return [RedisOperation(["DEL", key])]
         }
-        return ballastExponents.reversed().map { exponent in
+        return Self.ballastExponents.reversed().map { exponent in
             let value = String(repeating: ".", count: 1 << exponent)
-            return RedisOperation(["SET", ballastKey(row, exponent), value])
+            return RedisOperation(["SET", Self.ballastKey(row, exponent), value])
         }
     }
 
     /// The deletes of all ballast, largest values first.
-    static var ballastDeletes: [RedisOperation] {
-        ballastExponents.reversed().flatMap { exponent in
-            ballastRows.map { RedisOperation(["DEL", ballastKey($0, exponent)]) }
+    var ballastDeletes: [RedisOperation] {
+        Self.ballastExponents.reversed().flatMap { exponent in
+            ballastRows.map { RedisOperation(["DEL", Self.ballastKey($0, exponent)]) }
         }
     }
 }

@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineEngine
+import GrepvineStorage
 import GrepvineTransport
 
 /// A simulated Redis client. It has one connection, and one pipeline in flight at a time.
@@ -38,6 +40,10 @@ extension Simulator {
     func beginPipeline(of client: SimulatedRedisClient) {
         guard areClientsEnabled, client.pipeline.isEmpty else { return }
         if let session = client.session, random.oneIn(8) { close(session) }
+        // A change is refused if the memory is full before it begins, and waits if it stays full.
+        if plan.fullMemory != nil, plan.topologyScript != nil {
+            redis.fillsMemory = areFaultsEnabled && topologies.latest?.plan != nil
+        }
         send(redis.pipeline(&random), of: client)
     }
 
@@ -137,10 +143,21 @@ extension Simulator {
 
 /// The Redis commands that follow the faults.
 extension Simulator {
+    /// Checks that no recovery waits for space unless the node's data is far above its limit.
+    func checkFullRecoveries() {
+        guard let limit = plan.fullMemory else { return }
+        wait(until: "a full node to recover (R5)", atMost: 30) { simulator in
+            !simulator.machines.compactMap(\.process).contains {
+                $0.node.notReadyReason?.contains("out of memory") == true
+                    && $0.node.store.usedBytes < limit
+            }
+        }
+    }
+
     /// Frees the memory, without which the replicas could not converge.
     func deleteBallast() {
         guard plan.fullMemory != nil else { return }
-        perform("delete the ballast") { RedisWorkload.ballastDeletes }
+        perform("delete the ballast") { redis.ballastDeletes }
     }
 
     /// Checks the histories of the Redis clients, and then a FLUSHALL while they are running.

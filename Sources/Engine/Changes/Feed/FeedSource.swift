@@ -88,7 +88,7 @@ struct FeedSource {
     /// Replaces a subscription whose request or batch seems to be lost.
     mutating func checkTimeout(_ context: inout NodeContext) {
         guard let awaitedSince,
-            context.now.instant - awaitedSince >= Self.batchTimeout
+            awaitedSince + Self.batchTimeout <= context.linkTime(of: node)
         else { return }
         context.metrics.feed.failedSubscriptions += 1
         fail(retryingAfter: .zero, &context)

@@ -1,0 +1,52 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineSimulation
+
+@Suite("Recovery of a node whose share exceeds its memory limit (R5)")
+struct FullRecoveryScenarioTests {
+    private static let keys = (0..<50).map { Key("{k}\($0)") }
+
+    /// Stores 200 KiB in one partition, and restarts its last owner with a memory limit.
+    private static func restart(withMemory limit: Int) throws -> KeyScenario {
+        let scenario = try KeyScenario(.scripted(nodes: 4))
+        for key in keys {
+            let value = Array(repeating: UInt8(46), count: 4096)
+            scenario.call(.set(value: value, expiry: nil), key, .all, at: scenario.nonOwner)
+        }
+        scenario.advance(500)
+        scenario.simulator.crash(scenario.owners[2])
+        scenario.simulator.machines[scenario.owners[2]].configuration.limits.maxMemory = limit
+        scenario.simulator.start(scenario.owners[2])
+        scenario.advance(8_000)
+        return scenario
+    }
+
+    @Test("a node that is slightly too small recovers all of its records")
+    func usesReserve() throws {
+        let scenario = try Self.restart(withMemory: 256 << 10)
+        #expect(scenario.simulator.machines[scenario.owners[2]].isRecovered)
+        #expect(Self.keys.allSatisfy { scenario.version(scenario.owners[2], $0) != nil })
+        #expect(
+            scenario.node(scenario.owners[2]) { $0.problem?.hasPrefix("memory is full") } == true)
+    }
+
+    @Test("a node that is far too small says so, and recovers once keys are deleted")
+    func reportsLackOfSpace() throws {
+        let scenario = try Self.restart(withMemory: 128 << 10)
+        let machine = scenario.simulator.machines[scenario.owners[2]]
+        let problem = machine.process?.node.health.problem ?? ""
+        #expect(problem.contains("recovering 1 partitions") && problem.contains("out of memory"))
+        let members = scenario.node(scenario.nonOwner) { $0.members() } ?? []
+        #expect(members.map(\.recoveringPartitions).max() == 1)
+        #expect(
+            scenario.node(scenario.nonOwner) { $0.rebalanceObstacles }
+                == ["\(machine.name) is recovering, but \(ReplicaRecovery.spaceAdvice)"])
+
+        for key in Self.keys[..<40] { scenario.call(.delete, key, at: scenario.nonOwner) }
+        scenario.advance(8_000)
+        #expect(machine.isRecovered)
+        #expect(scenario.node(scenario.nonOwner) { $0.rebalanceObstacles } == [])
+    }
+}
