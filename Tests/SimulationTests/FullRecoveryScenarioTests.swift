@@ -12,7 +12,7 @@ struct FullRecoveryScenarioTests {
     private static func restart(withMemory limit: Int) throws -> KeyScenario {
         let scenario = try KeyScenario(.scripted(nodes: 4))
         for key in keys {
-            let value = Array(repeating: UInt8(46), count: 4096)
+            let value = Array(repeating: UInt8(46), count: 4096) + key.bytes
             scenario.call(.set(value: value, expiry: nil), key, .all, at: scenario.nonOwner)
         }
         scenario.advance(500)
@@ -30,6 +30,34 @@ struct FullRecoveryScenarioTests {
         #expect(Self.keys.allSatisfy { scenario.version(scenario.owners[2], $0) != nil })
         #expect(
             scenario.node(scenario.owners[2]) { $0.problem?.hasPrefix("memory is full") } == true)
+    }
+
+    @Test(
+        "a move that has run out of space ends once keys are deleted, unless it is abandoned",
+        arguments: [nil, .abandonedMoves] as [NodeConfiguration.PlantedBug?])
+    func resumesMove(_ bug: NodeConfiguration.PlantedBug?) {
+        var options = SimulationOptions()
+        options.plantedBug = bug
+        let simulator = Simulator(.scripted(nodes: 1, spares: 1), options: options)
+        simulator.areFaultsEnabled = false
+        simulator.machines[1].configuration.limits.maxMemory = 128 << 10
+        simulator.start(0)
+        simulator.operate()
+        while simulator.topologies.latest?.plan == nil, simulator.now < 30 * Simulator.second {
+            simulator.run(until: simulator.now + Simulator.second / 1000)
+        }
+        for key in Self.keys {
+            let value = Array(repeating: UInt8(46), count: 4096) + key.bytes
+            simulator.call(
+                .init(.set(value: value, expiry: nil), key, .one), of: 0, at: simulator.machines[0])
+        }
+        simulator.run(until: simulator.now + 5 * Simulator.second)
+        #expect(simulator.topologies.latest?.plan != nil)
+        for key in Self.keys {
+            simulator.call(.init(.delete, key, .one), of: 0, at: simulator.machines[0])
+        }
+        simulator.run(until: simulator.now + 5 * Simulator.second)
+        #expect((simulator.topologies.latest?.plan == nil) == (bug == nil))
     }
 
     @Test("a node that is far too small says so, and recovers once keys are deleted")

@@ -45,7 +45,7 @@ struct SlowLinkTests {
         simulator.run(until: simulator.now + Simulator.second)
         for key in ["a", "b", "c"] as [Key] {
             let operation = HistoryChecker.Operation(
-                .set(value: Self.value, expiry: nil), key, .all)
+                .set(value: Self.value + key.bytes, expiry: nil), key, .all)
             simulator.call(operation, of: 0, at: simulator.machines[0])
         }
         simulator.network.bandwidth = Self.bandwidth
@@ -158,10 +158,9 @@ struct SlowLinkTests {
     }
 
     @Test(
-        "the simulator detects fixed deadlines, and work that full memory stops for good",
+        "the simulator detects fixed deadlines, and a recovery that full memory stops",
         arguments: [
-            (.fixedDeadlines, "(A4)", 1), (.unreservedRecovery, "(R5)", 1),
-            (.abandonedMoves, "script to end", 1),
+            (.fixedDeadlines, "(A4)", 1), (.unreservedRecovery, "(R5)", 132),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
@@ -171,8 +170,7 @@ struct SlowLinkTests {
         let seeds = (1...1_000 as ClosedRange<UInt64>).filter {
             let plan = SimulationPlan(seed: $0)
             if bug == .fixedDeadlines { return plan.bandwidth != nil && plan.memoryLimit == nil }
-            return plan.fullMemory != nil && plan.nodes > 1
-                && (plan.topologyScript != nil) == (bug == .abandonedMoves)
+            return plan.restartsFullNode
         }
         let found = ([known] + seeds).first { seed in
             Simulation.run(seed: seed, options: options).violations.contains {

@@ -116,6 +116,9 @@ package struct SimulationPlan: Sendable {
     /// transfer of a large value over slow links.
     package private(set) var bandwidth: Int?
 
+    /// Whether a node restarts after the faults, while the memory is still full.
+    package private(set) var restartsFullNode = false
+
     /// The small memory limit in bytes, of whichever kind.
     package var memoryLimit: Int? { evictingMemory ?? spillingMemory ?? fullMemory }
 
@@ -221,7 +224,11 @@ package struct SimulationPlan: Sendable {
         if !hasFollowers, !hasNearCaches, random.oneIn(4) {
             bandwidth = random.pick([32 << 10, 128 << 10, 512 << 10])
         }
-        guard fullMemory != nil, topologyScript == nil, random.oneIn(2) else { return }
+        guard fullMemory != nil, topologyScript == nil else { return }
+        guard random.oneIn(2) else {
+            restartsFullNode = !hasFollowers
+            return
+        }
         var script = TopologyScript(&random)
         while script.minMembers < 3 || ![.leave, .remove].contains(script.steps[0]) {
             script = TopologyScript(&random)

@@ -145,13 +145,29 @@ extension Simulator {
 extension Simulator {
     /// Checks that no recovery waits for space unless the node's data is far above its limit.
     func checkFullRecoveries() {
-        guard let limit = plan.fullMemory else { return }
+        guard plan.fullMemory != nil else { return }
+        if plan.restartsFullNode { restartFullNode() }
         wait(until: "a full node to recover (R5)", atMost: 30) { simulator in
             !simulator.machines.compactMap(\.process).contains {
                 $0.node.notReadyReason?.contains("out of memory") == true
-                    && $0.node.store.usedBytes < limit
+                    && $0.node.store.usedBytes < $0.node.configuration.limits.maxMemory ?? 0
             }
         }
+    }
+
+    /// Restarts a full node with a limit that its records exceed by a tenth.
+    private func restartFullNode() {
+        let victim = random.pick(machinesInService)
+        guard let used = victim.process?.node.store.usedBytes,
+            used > (plan.fullMemory ?? 0) * 3 / 5,
+            canLoseReplica, areOthersRecovered(than: victim)
+        else { return }
+        count("restart of a full node")
+        crash(victim.index)
+        // Records may use three quarters of the limit.
+        victim.configuration.limits.maxMemory = used * 6 / 5
+        start(victim.index)
+        run(until: now + 2 * Self.second)
     }
 
     /// Frees the memory, without which the replicas could not converge.
