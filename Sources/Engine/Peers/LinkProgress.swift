@@ -7,7 +7,7 @@ package import GrepvineDistCore
 struct LinkProgress {
     /// When the latest request was sent that the peer has answered.
     fileprivate var answeredUntil = Instant.start
-    /// The link counts as delivering until this time, after either end has received part of a frame.
+    /// The link counts as delivering until this time, after either end has got part of a frame.
     fileprivate var deliversUntil = Instant.start
     /// No `PartialFrameMessage` is sent before this time.
     fileprivate var nextNotice = Instant.start
