@@ -134,6 +134,21 @@ struct LostRecordsTests {
     }
 
     @Test(
+        "a replica writes a checkpoint at once when it joins a purge round that excludes an owner",
+        arguments: [false, true])
+    func purgeRound(excludesOwner: Bool) throws {
+        var log = try Self.log(lost: [])
+        (log.isIntact, log.mayLackUnsyncedRecords) = (true, false)
+        var node = Self.node(log, owners: 2)
+        _ = node.makeCheckpoint()
+        let full = HybridTimestamp(TestNode.start)
+        let limit = excludesOwner ? full.partialLimit(round: 1) : full
+        _ = node.replica.joinPurgeRound(for: Partition(of: Self.key), upTo: limit)
+        let isUrgent = node.needsCheckpoint
+        #expect(isUrgent == excludesOwner)
+    }
+
+    @Test(
         "with --recover, a node with an intact log has no vote unless it is the only member",
         arguments: [(2, true, false), (2, false, true), (1, true, true)])
     func oldCopy(owners: Int, recovers: Bool, votes: Bool) throws {

@@ -235,8 +235,8 @@ extension PersistenceState {
         !resets.isEmpty || hasNewHorizons || wasComplete != isComplete
     }
 
-    /// Whether a checkpoint is urgent: a FLUSHALL or a move waits for one, or the one on disk
-    /// wrongly states whether the replica has every write that it acknowledged.
+    /// Whether a checkpoint is urgent: a FLUSHALL, a move or a purge round has requested one, or
+    /// the one on disk wrongly states whether the replica has every write that it acknowledged.
     func needsCheckpoint(isComplete: Bool) -> Bool {
         wasComplete != isComplete || requestedSequence > checkpointSequence
     }

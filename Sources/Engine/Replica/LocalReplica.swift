@@ -222,6 +222,9 @@ extension LocalReplica {
         -> PartitionDigest
     {
         horizons.joinRound(partition, upTo: limit)
+        // The excluded owner drops its records when it learns of the purge. A participant that has
+        // forgotten the round in a power failure would follow it and drop the remaining copies.
+        if isPersistent, !limit.isFullRoundLimit { _ = persistence.requestCheckpoint() }
         return store.digest(of: partition, upTo: limit)
     }
 
