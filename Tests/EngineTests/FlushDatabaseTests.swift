@@ -73,6 +73,23 @@ struct FlushDatabaseTests {
         #expect(Self.liveKeys(other) == [0, 1, 0])
     }
 
+    @Test("FLUSHDB succeeds while each of the other owners recovers a different partition")
+    func recoveringOwners() throws {
+        let cluster = ThreeNodeCluster()
+        cluster.store("a", on: [0, 1, 2])
+        for index in 1...2 {
+            let test = cluster.nodes[index]
+            let topology = try #require(test.topology)
+            let id = test.node.id
+            var states = PartitionStates()
+            states.adopt(topology, as: id)
+            states.beginRecovery(of: Partition.all[index])
+            test.node.replica.partitions = states
+        }
+        #expect(cluster.complete("FLUSHDB") == "+OK\r\n")
+        #expect(Self.liveKeys(cluster) == [0, 0, 0])
+    }
+
     @Test("in cluster mode, a flush covers the slots of all masters", arguments: [false, true])
     func clusterMode(isInBlock: Bool) {
         let cluster = ThreeNodeCluster { $0.respMode = .cluster }

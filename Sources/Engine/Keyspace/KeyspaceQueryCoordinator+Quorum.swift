@@ -6,12 +6,15 @@ package import GrepvineStorage
 struct QuorumPage {
     let first: Partition
     /// The last partition that no owner has left for the next page.
-    private(set) var last = Partition(number: UInt16(Partition.count - 1))
+    private(set) var last: Partition
     /// The owners that have listed only a part of `first`, with the hashes at which they resume.
     var unfinished: [NodeID: UInt64] = [:]
     private var keys: Set<Key> = []
 
-    init(from first: Partition) { self.first = first }
+    init(from first: Partition, isSinglePartition: Bool) {
+        self.first = first
+        last = isSinglePartition ? first : Partition(number: UInt16(Partition.count - 1))
+    }
 
     /// The keys that any owner has listed, without those of later pages.
     var sortedKeys: [Key] { keys.filter { Partition(of: $0) <= last }.sorted() }
@@ -67,17 +70,13 @@ extension KeyspaceQueryCoordinator {
         _ replica: borrowing LocalReplica
     ) {
         guard let scan = query.scanRequest else { return }
-        var (query, page) = (query, QuorumPage(from: first))
+        var query = query
+        var page = QuorumPage(from: first, isSinglePartition: scan.isSinglePartition)
         var shares: [NodeID: [Partition]] = [:]
-        for partition in Partition.all[Int(first.number)...]
+        for partition in Partition.all[Int(first.number)...Int(page.last.number)]
         where isInScope(partition, of: scan, context, replica) {
             guard let owners = chooseQuorum(of: partition, query.attempt, context, replica) else {
-                if query.attempt.relax() {
-                    return self.scan(scan, query.request, query.attempt, &context, replica)
-                }
-                let cause = "too few replicas of partition \(partition) can list its keys"
-                let failure = Failure(.unavailable, cause: cause, outcome: .notApplied)
-                return context.reply(.failure(failure), to: query.request)
+                return handleMissingQuorum(of: partition, query, &context, replica)
             }
             for owner in owners { shares[owner, default: []].append(partition) }
         }
@@ -96,6 +95,26 @@ extension KeyspaceQueryCoordinator {
             sendQuery(owner, message, for: &query, id, &context)
         }
         wait(for: query, id, &context, replica)
+    }
+
+    /// Repeats a page with more owners or fewer partitions, or fails it if neither is possible.
+    private mutating func handleMissingQuorum(
+        of partition: Partition, _ query: Query, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard var scanRequest = query.scanRequest else { return }
+        var attempt = query.attempt
+        if attempt.relax() { return scan(scanRequest, query.request, attempt, &context, replica) }
+        // An owner declines its whole share if one partition is recovering. After a removal, that
+        // can apply to all owners although every partition has a quorum.
+        if !attempt.stale.isEmpty, !scanRequest.isSinglePartition {
+            scanRequest.isSinglePartition = true
+            attempt = RetryState(deadline: attempt.deadline)
+            return scan(scanRequest, query.request, attempt, &context, replica)
+        }
+        let cause = "too few replicas of partition \(partition) can list its keys"
+        let failure = Failure(.unavailable, cause: cause, outcome: .notApplied)
+        context.reply(.failure(failure), to: query.request)
     }
 
     /// Returns a read quorum of the partition, with this node if possible; nil if none is left.
