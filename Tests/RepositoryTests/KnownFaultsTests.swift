@@ -41,7 +41,7 @@ struct KnownFaultsTests {
     @Test("each fault names a test")
     func everyFaultHasTest() throws {
         let faults = try Self.faults()
-        #expect(faults.map(\.number) == (1...83).map { "\($0)" })
+        #expect(faults.map(\.number) == (1...90).map { "\($0)" })
         for fault in faults {
             #expect(!fault.tests.isEmpty, "fault \(fault.number)")
             #expect(fault.tests.allSatisfy { !$0.titles.isEmpty }, "fault \(fault.number)")
