@@ -164,9 +164,11 @@ extension AntiEntropy {
     ) {
         let salt = random.next()
         let tree = merkleTree(with: peer, salt: salt, context, replica)
+        // A partition that has moved away is not compared, so it must not count as a match.
+        let shared = partitions.filter { tree.isShared($0) }
         sendComparison(
-            leafMessage(of: partitions, tree, salt, context), peer, &context
-        ) { .rechecking($0, partitions) }
+            leafMessage(of: shared, tree, salt, context), peer, &context
+        ) { .rechecking($0, shared) }
     }
 
     private func leafMessage(

@@ -68,4 +68,20 @@ struct FeedWitnessTests {
             #expect(reader.lines.isEmpty)
         }
     }
+
+    @Test("a partition that differs is no match when it moves away before the recheck")
+    func movedBeforeRecheck() {
+        let cluster = ThreeNodeCluster { $0.repair.gracePeriod = .seconds(1) }
+        let (test, peer) = (cluster.nodes[0], cluster.nodes[1].node.id)
+        cluster.run(for: .milliseconds(200))
+        cluster.store("a", on: [0])
+        let storedAt = test.now.instant
+        test.change { $0.antiEntropy.compareNow(&$0.context) }
+        cluster.run(for: .milliseconds(300))
+        cluster.install(cluster.topology(ownedBy: [0, 2]))
+        cluster.run(for: .milliseconds(1200))
+        let index = Int(Partition(of: Key("a")).number)
+        let verifiedAt: Instant? = test.node.antiEntropy.peerStates[peer]?.verifiedAt[index]
+        #expect((verifiedAt ?? Instant.start) <= storedAt)
+    }
 }
