@@ -84,4 +84,23 @@ struct FeedWitnessTests {
         let verifiedAt: Instant? = test.node.antiEntropy.peerStates[peer]?.verifiedAt[index]
         #expect((verifiedAt ?? Instant.start) <= storedAt)
     }
+
+    @Test("a round of probes waits for a reply on a link that is still delivering (rule A4)")
+    func slowProbe() throws {
+        let feed = FeedCluster()
+        let reader = feed.open()
+        let stream = try #require(feed.stream(of: reader))
+        let slow = feed.nodes[1].node.id
+        feed.cluster.delayed = (1, 0)
+        feed.restart(2)
+        for _ in 0..<7 {
+            feed.nodes[0].node.context.recordPartialFrame(from: slow)
+            feed.run(for: .milliseconds(500))
+        }
+        #expect(stream.probes.finished == 0)
+        feed.cluster.delayed = nil
+        feed.run(for: .seconds(2))
+        #expect(stream.probes.finished > 0)
+        #expect(reader.gaps.isEmpty)
+    }
 }

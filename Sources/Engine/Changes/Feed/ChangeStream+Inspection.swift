@@ -63,7 +63,7 @@ extension ChangeStream {
     /// Decides the inspected candidates once all owners have replied or the timeout has passed.
     func finishInspection(in topology: Topology, _ context: inout NodeContext) {
         guard let round = inspection,
-            round.outstanding.isEmpty || round.deadline <= context.now.instant
+            round.outstanding.allSatisfy({ round.deadline <= context.linkTime(of: $0.owner) })
         else { return }
         inspection = nil
         for query in round.outstanding {

@@ -54,11 +54,13 @@ extension ChangeStream {
     }
 
     private func isRoundComplete(_ context: borrowing NodeContext) -> Bool {
-        let isOverdue = context.now.instant - probes.startedAt >= FeedSource.batchTimeout
+        let deadline = probes.startedAt + FeedSource.batchTimeout
         let hasEvidence = sources.contains { $0.evidence != nil }
         return sources.allSatisfy { source in
             guard source.availability(context) != .unavailable else { return true }
-            guard source.report != nil else { return source.awaitedProbe == nil || isOverdue }
+            guard source.report != nil else {
+                return source.awaitedProbe == nil || deadline <= context.linkTime(of: source.node)
+            }
             return !hasEvidence || source.hasPassedProbe
         }
     }
