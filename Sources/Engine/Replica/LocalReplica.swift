@@ -387,7 +387,11 @@ extension LocalReplica {
         var complete: Set<Key> = []
         for root in roots where hasChunks(of: root) { complete.insert(root.key) }
         for root in roots where admits(withheld: root, complete: complete, context) {
-            _ = store.merge(batch: [root], admission: .repair)
+            guard case .overloaded = store.merge(batch: [root], admission: .repair) else {
+                continue
+            }
+            // This may be the only copy, so it waits for the next call.
+            persistence.withheldRoots.insert(root)
         }
     }
 

@@ -73,7 +73,8 @@ extension Topology {
     /// The smallest number of a partition's owners that includes a member of every quorum, also of
     /// those from before a removal (rule M5).
     func quorumIntersection(of partition: Partition) -> Int {
-        let excluded = owners.range(of: partition).count - repliesNeeded(at: .quorum, for: partition)
+        let excluded =
+            owners.range(of: partition).count - repliesNeeded(at: .quorum, for: partition)
         return max(excluded, maxStaleOwners(of: partition)) + 1
     }
 }
