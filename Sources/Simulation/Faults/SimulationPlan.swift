@@ -233,7 +233,7 @@ package struct SimulationPlan: Sendable {
         while script.minMembers < 3 || ![.leave, .remove].contains(script.steps[0]) {
             script = TopologyScript(&random)
         }
-        fullMemory = 384 << 10
+        (fullMemory, replicas) = (384 << 10, 3)
         add(script, &random)
     }
 
