@@ -198,6 +198,8 @@ public struct NodeConfiguration: Sendable {
         case unreservedRecovery
         /// A move whose receiver has run out of space is never tried again.
         case abandonedMoves
+        /// No node is admitted while a plan is held up.
+        case blockedJoins
         /// Invalidations are lost without a gap in the sequence numbers (violates N1).
         case lostInvalidations
         /// A near cache takes its keys as current when a batch arrives (violates N1).

@@ -61,7 +61,9 @@ extension ClusterView {
     /// Whether a change may start: no plan is in progress, or one is held up for as long as nothing
     /// changes. The new plan then includes the moves that are left.
     var allowsNewPlan: Bool {
-        topology.plan == nil || blockers.contains { $0.isOutOfSpace || downFor[$0.id] != nil }
+        guard topology.plan != nil else { return true }
+        return plantedBug != .blockedJoins
+            && blockers.contains { $0.isOutOfSpace || downFor[$0.id] != nil }
     }
 
     func requireNoRunningPlan() throws(Failure) {
