@@ -60,6 +60,46 @@ struct FullRecoveryScenarioTests {
         #expect((simulator.topologies.latest?.plan == nil) == (bug == nil))
     }
 
+    @Test(
+        "a new node completes a removal that has run out of space, unless joins are blocked",
+        arguments: [nil, .blockedJoins] as [NodeConfiguration.PlantedBug?])
+    func relievesRemoval(_ bug: NodeConfiguration.PlantedBug?) throws {
+        var options = SimulationOptions()
+        options.plantedBug = bug
+        let simulator = Simulator(.scripted(nodes: 4, spares: 1), options: options)
+        let (small, lost, spare) = (
+            simulator.machines[0], simulator.machines[3], simulator.machines[4]
+        )
+        func advance(seconds: Int64) {
+            simulator.run(until: simulator.now + seconds * Simulator.second)
+        }
+        simulator.areFaultsEnabled = false
+        small.configuration.limits.maxMemory = 128 << 10
+        for index in 0..<4 { simulator.start(index) }
+        advance(seconds: 5)
+        let topology = try #require(simulator.topologies.latest)
+        let tag = try #require(
+            (0..<100).first { !topology.isOwner(small.id, of: Partition(of: Key("\($0)"))) })
+        for key in (0..<50).map({ Key("{\(tag)}\($0)") }) {
+            let value = Array(repeating: UInt8(46), count: 4096) + key.bytes
+            simulator.call(.init(.set(value: value, expiry: nil), key, .all), of: 0, at: lost)
+        }
+        advance(seconds: 1)
+        lost.isInService = false
+        simulator.crash(lost.index)
+        advance(seconds: 10)
+        simulator.submit(.remove([lost.name], force: true))
+        advance(seconds: 10)
+        let obstacles = small.process?.node.rebalanceObstacles ?? []
+        #expect(obstacles.contains { $0.hasPrefix("n0 is out of memory") })
+
+        (spare.isInService, spare.configuration.expectedNodes) = (true, nil)
+        simulator.start(spare.index)
+        advance(seconds: 20)
+        let end = try #require(simulator.topologies.latest)
+        #expect((end.member(spare.id) != nil && end.plan == nil) == (bug == nil))
+    }
+
     @Test("a node that is far too small says so, and recovers once keys are deleted")
     func reportsLackOfSpace() throws {
         let scenario = try Self.restart(withMemory: 128 << 10)
