@@ -41,7 +41,8 @@ package struct TopologyDraft {
         let next =
             owners[Int(partition.number)].filter { $0 != move.source }
             + [move.destination].compactMap(\.self)
-        // A destination has every write, so it adds no stale owner. Without one, all have caught up.
+        // A destination has every write, so it adds no stale owner. Without one, all have caught
+        // up.
         if move.destination == nil { staleOwners[Int(partition.number)] = 0 }
         let target = base.targetOwners(of: partition)
         owners[Int(partition.number)] =
@@ -56,9 +57,9 @@ package struct TopologyDraft {
         goal = .complete
     }
 
-    /// Deletes a member whose replicas are lost, without a joint phase. As many owners as before may
-    /// lack a write, and quorums stay larger than that number until the remaining owners have caught
-    /// up (rule M5). Call `replan` afterwards.
+    /// Deletes a member whose replicas are lost, without a joint phase. As many owners as before
+    /// may lack a write, and quorums stay larger than that number until the remaining owners have
+    /// caught up (rule M5). Call `replan` afterwards.
     package mutating func remove(_ member: NodeID) {
         members.removeAll { $0.id == member }
         for index in owners.indices { owners[index].removeAll { $0 == member } }

@@ -206,7 +206,8 @@ struct JournalInspectReply: Equatable {
         /// Whether the write or the delete that produced `state` is known to have been journaled at
         /// or after `firstOffset`.
         var wasJournaled = false
-        /// The same for the expiry of `state`. It may be left false if `wasJournaled` is true.
+        /// Whether the expiry of `state` was journaled too. It may be false if `wasJournaled` is
+        /// true.
         var wasExpiryJournaled = false
         /// The partition's floor; see `JournalCoverage`. It is nil if the partition has no interval
         /// or the journal does not contain the position. The reply then does not show that the

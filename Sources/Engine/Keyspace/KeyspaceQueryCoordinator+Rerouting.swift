@@ -1,10 +1,15 @@
 import GrepvineDistCore
+import GrepvineGossip
 
 /// DBSIZE and SCAN while partitions move.
 extension KeyspaceQueryCoordinator {
     /// How long SCAN in cluster mode still covers a partition after its master has changed. A
     /// client may have passed that partition on the new master already, or not know that node.
     static let formerMasterRetention = Duration.seconds(600)
+
+    func bootEpoch(of node: NodeID, _ context: borrowing NodeContext) -> UInt64? {
+        node == context.id ? context.bootEpoch : context.gossip.member(node)?.bootEpoch
+    }
 
     /// Notes the changing partitions of which this node is the master. Must be called before the
     /// node adopts the topology that changes them.

@@ -446,8 +446,4 @@ extension KeyspaceQueryCoordinator {
         }
         context.effects.append(.keys(page, query.request))
     }
-
-    private func bootEpoch(of node: NodeID, _ context: borrowing NodeContext) -> UInt64? {
-        node == context.id ? context.bootEpoch : context.gossip.member(node)?.bootEpoch
-    }
 }

@@ -42,7 +42,8 @@ extension GossipFilter {
                 .malformed, "malformed encrypted datagram from \(address)", from: address, &context)
             return nil
         }
-        // A duplicate's epoch would make the datagrams of the real member look like a previous boot.
+        // A duplicate's epoch would make the datagrams of the real member look like a previous
+        // boot.
         let limit =
             context.gossip.connectedBootEpoch(of: datagram.sender.id) ?? context.maxBootEpoch
         guard let rejection = admit(datagram, decrypted.nonce, maxBootEpoch: limit)

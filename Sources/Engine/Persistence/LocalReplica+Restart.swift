@@ -33,8 +33,8 @@ extension LocalReplica {
 }
 
 extension NodeContext {
-    /// Treats the data directory as an old copy, which may lack acknowledged writes and votes on the
-    /// topology (rule D2). A snapshot of a running node also lacks its unsynced records.
+    /// Treats the data directory as an old copy, which may lack acknowledged writes and votes on
+    /// the topology (rule D2). A snapshot of a running node also lacks its unsynced records.
     mutating func distrust(_ log: inout PersistedLogContents?, in topology: Topology) {
         (votes, topologyVerifiedAt) = (nil, nil)
         log?.isIntact = false

@@ -18,8 +18,9 @@ struct PersistenceState {
     private var metadataSequence: UInt64 = 0
     private var hasLoggedEvictions = false
     var withheldRoots = WithheldRoots()
-    /// Whether a purge horizon has changed since the last checkpoint. After a power failure only the
-    /// checkpoint's horizons count, and a replica whose horizon is behind must drop its old records.
+    /// Whether a purge horizon has changed since the last checkpoint. After a power failure only
+    /// the checkpoint's horizons count, and a replica whose horizon is behind must drop its old
+    /// records.
     private var hasNewHorizons = false
     /// Partitions whose records were dropped since the last checkpoint, with `metadataSequence` at
     /// the time. Their new purge horizons are not logged until the next checkpoint, because until

@@ -105,8 +105,9 @@ extension PersistedLogContents {
 
     /// Moves the recent roots that lack chunks from the log to the checkpoint's metadata.
     ///
-    /// Also forgets the recent tombstones of chunks, because the roots that dropped those chunks may
-    /// be lost on all owners. `OrphanChunkCollector` deletes the chunks again if no root lists them.
+    /// Also forgets the recent tombstones of chunks, because the roots that dropped those chunks
+    /// may be lost on all owners. `OrphanChunkCollector` deletes the chunks again if no root lists
+    /// them.
     private mutating func withholdIncompleteRoots(
         in partitions: PartitionSet, above horizons: PurgeHorizonTable,
         _ dead: inout [DeadRecordBitmap]
@@ -138,8 +139,8 @@ extension PersistedLogContents {
 extension LocalReplica {
     /// Whether a withheld root belongs in the store, now that its partition has recovered.
     ///
-    /// It does if recovery has found all of its chunks. It also does if the collection is older than
-    /// the power failure and has no other version, so that commands report the loss.
+    /// It does if recovery has found all of its chunks. It also does if the collection is older
+    /// than the power failure and has no other version, so that commands report the loss.
     ///
     /// - Parameter complete: The keys for which a withheld root has all of its chunks.
     func admits(withheld root: Record, complete: Set<Key>, _ context: borrowing NodeContext) -> Bool

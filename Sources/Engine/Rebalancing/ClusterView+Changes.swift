@@ -164,7 +164,7 @@ extension ClusterView {
         var load: Double { Double(bytes) / Double(max(1, capacity)) }
     }
 
-    /// Of the members that grow by the plan of `next`, the one that is fullest at its end.
+    /// Returns the fullest member at the end of the plan of `next`, among those that grow by it.
     private func fullestReceiver(in next: Topology) -> ExpectedSize? {
         var gains: [NodeID: Int] = [:]
         for partition in Partition.all {

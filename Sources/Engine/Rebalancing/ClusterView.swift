@@ -57,7 +57,8 @@ struct ClusterView {
 
     func name(of member: Member) -> String { renamed[member.id] ?? member.name }
 
-    /// The name by which commands refer to the member: that of its process, if it has several nodes.
+    /// The name by which commands refer to the member: that of its process, if it has several
+    /// nodes.
     func unitName(of member: Member) -> String {
         member.process.isEmpty ? name(of: member) : member.process
     }

@@ -4,6 +4,25 @@ import GrepvineStorage
 /// Merges writes into the local replica and builds the replies. The same rules apply whether this
 /// node or another one coordinates the write.
 extension LocalReplica {
+    /// Handles a write that this node coordinates and stores last, if a newer version has arrived
+    /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
+    /// the partition is recovering or an atomic command may have read the key in between.
+    mutating func resolveOwnWrite(
+        _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash,
+        _ context: borrowing NodeContext
+    ) -> WriteCoordinator.Reply {
+        switch reply {
+        case .superseded, .supersededMayHaveHeld: break
+        default: return reply
+        }
+        guard partitions.countsForQuorum(record.partition),
+            hasHistory(at: record.clock, in: record.partition, context),
+            promises.isKnownUnpromised(above: record.version, of: hash)
+        else { return reply }
+        recordSuperseded(record.version)
+        return .accepted
+    }
+
     /// Validates and merges an encoded record, with the same checks as for a write from a peer.
     mutating func merge(
         _ record: [UInt8], expected: Version?, ballot: Version? = nil,

@@ -104,30 +104,12 @@ extension LocalReplica {
         }
     }
 
-    /// Handles a write that this node coordinates and stores last, if a newer version has arrived
-    /// meanwhile. Turns the rejection into an acknowledgement (applied, then overwritten), unless
-    /// the partition is recovering or an atomic command may have read the key in between.
-    mutating func resolveOwnWrite(
-        _ reply: WriteCoordinator.Reply, _ record: RecordView, _ hash: KeyHash,
-        _ context: borrowing NodeContext
-    ) -> WriteCoordinator.Reply {
-        switch reply {
-        case .superseded, .supersededMayHaveHeld: break
-        default: return reply
-        }
-        guard partitions.countsForQuorum(record.partition),
-            hasHistory(at: record.clock, in: record.partition, context),
-            promises.isKnownUnpromised(above: record.version, of: hash)
-        else { return reply }
-        store.recordSuperseded(record.version)
-        return .accepted
-    }
+    mutating func recordSuperseded(_ version: Version) { store.recordSuperseded(version) }
 
     /// Merges a record that anti-entropy or recovery copied from another owner.
     mutating func merge(
         copy record: RecordView, from sender: PurgeHorizon, admission: WriteAdmission = .ordinary,
-        _ merged: inout RepairMergeResult,
-        _ context: inout NodeContext
+        _ merged: inout RepairMergeResult, _ context: inout NodeContext
     ) {
         let hash = store.hash(of: record.key, partition: record.partition)
         guard admits(copy: record, hash, from: sender, &context) else {
@@ -387,11 +369,9 @@ extension LocalReplica {
         var complete: Set<Key> = []
         for root in roots where hasChunks(of: root) { complete.insert(root.key) }
         for root in roots where admits(withheld: root, complete: complete, context) {
-            guard case .overloaded = store.merge(batch: [root], admission: .repair) else {
-                continue
-            }
+            let outcome = store.merge(batch: [root], admission: .repair)
             // This may be the only copy, so it waits for the next call.
-            persistence.withheldRoots.insert(root)
+            if case .overloaded = outcome { persistence.withheldRoots.insert(root) }
         }
     }
 

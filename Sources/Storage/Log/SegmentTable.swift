@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// The segments of a store, indexed by number. Allocates record space, tracks dead records, frees
 /// segments and accounts for their memory.
 ///
@@ -10,7 +8,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var basesCapacity = 64
     private var freeNumbers: [Int] = []
     /// The number of the open segment of each `SegmentCategory`; 0 for none.
-    private var open = InlineArray<4, Int>(repeating: 0)
+    private(set) var open = InlineArray<4, Int>(repeating: 0)
     /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
     private var spare: MemorySegment?
     /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
@@ -40,12 +38,12 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var lastSerial: UInt64 = 0
     /// The write-ahead log; nil if the store is not persistent.
     private(set) var segmentLog: (any WriteAheadLogStorage)?
-    private var isPersistent = false
+    private(set) var isPersistent = false
     /// Whether a segment was taken from the log's reserve, which has not been refilled since.
     private var isUsingReserve = false
     private var unpersisted = UnpersistedRanges()
     /// The position in the last `LogMarker.synced`.
-    private var markedSync: LogPosition?
+    var markedSync: LogPosition?
     /// The serial numbers of freed segments that may be deleted from the log.
     private(set) var freed: [UInt64] = []
     private var lastQueuePosition: UInt64 = 0
@@ -89,27 +87,16 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             guard segmentLog?.refillReserve() ?? true else { return nil }
             isUsingReserve = false
         }
-        if size > maxSharedRecordSize { return appendLarge(size, to: queue, mayUseReserve) }
+        if size > maxSharedRecordSize {
+            guard let number = addDedicated(for: size, queue, mayUseReserve) else { return nil }
+            defer { unpersisted.splitOpenSegments(states) }
+            return allocate(size, from: number)
+        }
         let number = open[queue.rawValue]
         if number != 0, states[number].tail + size <= states[number].capacity {
             return allocate(size, from: number)
         }
         guard let number = openNext(for: size, queue, mayUseReserve) else { return nil }
-        return allocate(size, from: number)
-    }
-
-    /// Allocates a dedicated segment. A marker among the new records gives its place in the log.
-    private mutating func appendLarge(_ size: Int, to queue: SegmentCategory, _ mayUseReserve: Bool)
-        -> RecordAddress?
-    {
-        let needsMarker = isPersistent && queue == .new
-        if needsMarker, !hasRoom(forMarkerOf: LogMarker.linkSize) {
-            guard openNext(for: LogMarker.linkSize, .new, mayUseReserve) != nil else { return nil }
-        }
-        let segment = MemorySegment(bytes: newSegmentSize(for: size))
-        guard let number = add(segment, queue, mayUseReserve) else { return nil }
-        if needsMarker { append(.includes(.init(serial: states[number].serial, length: size))) }
-        defer { unpersisted.splitOpenSegments(states) }
         return allocate(size, from: number)
     }
 
@@ -224,7 +211,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         searchIndexBytes = 0
     }
 
-    private mutating func allocate(_ size: Int, from number: Int) -> RecordAddress {
+    mutating func allocate(_ size: Int, from number: Int) -> RecordAddress {
         let offset = states[number].tail
         if isPersistent, !states[number].hasUnpersistedBytes, states[number].queue != .stubs {
             states[number].hasUnpersistedBytes = true
@@ -244,13 +231,13 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
     /// small store uses little memory.
-    private func newSegmentSize(for size: Int) -> Int {
+    func newSegmentSize(for size: Int) -> Int {
         let minSize = size + MemorySegment.padding
         return size > maxSharedRecordSize
             ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
     }
 
-    private mutating func openNext(for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool)
+    mutating func openNext(for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool)
         -> Int?
     {
         let previous = isPersistent && queue == .new ? extent(ofOpen: .new) : nil
@@ -286,7 +273,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         if states[number].deadBytes == states[number].tail { free(number) }
     }
 
-    private mutating func add(
+    mutating func add(
         _ segment: MemorySegment?, _ queue: SegmentCategory, _ mayUseReserve: Bool
     ) -> Int? {
         guard let segment else { return nil }
@@ -412,52 +399,8 @@ extension SegmentTable {
         return freed
     }
 
-    var deadRecords: [UInt64: DeadRecordBitmap] {
-        var dead: [UInt64: DeadRecordBitmap] = [:]
-        for state in states where state.holdsFullRecords { dead[state.serial] = state.dead }
-        return dead
-    }
-
     /// The serial number that the next segment will get.
     var nextSerial: UInt64 { lastSerial + 1 }
-
-    var logEnd: LogPosition {
-        LogPosition(
-            nextSerial: nextSerial, head: extent(ofOpen: .new), main: extent(ofOpen: .main),
-            unspillable: extent(ofOpen: .unspillable))
-    }
-
-    private func extent(ofOpen queue: SegmentCategory) -> LogPosition.Extent {
-        let number = open[queue.rawValue]
-        return LogPosition.Extent(serial: states[number].serial, length: states[number].tail)
-    }
-
-    /// Marks a sync in the log, at most once per 16 KiB of a file. Without the markers, a restart
-    /// would take a corrupt record anywhere after the last checkpoint for the end of the log.
-    mutating func recordSync(upTo position: LogPosition) {
-        if let markedSync, position.nextSerial == markedSync.nextSerial,
-            position.head.length < markedSync.head.length + 16 << 10
-        {
-            return
-        }
-        guard hasRoom(forMarkerOf: LogMarker.synced(position).record.encodedSize) else { return }
-        markedSync = position
-        append(.synced(position))
-    }
-
-    private func hasRoom(forMarkerOf size: Int) -> Bool {
-        let number = open[SegmentCategory.new.rawValue]
-        return states[number].tail + size <= states[number].capacity
-    }
-
-    /// Writes a marker to the open segment for new records, which must have room for it.
-    private mutating func append(_ marker: LogMarker) {
-        marker.record.withSource { source in
-            let address = allocate(source.size, from: open[SegmentCategory.new.rawValue])
-            RecordWriter.write(source, at: bases.pointer(address))
-            _ = markDead(address, source.size)
-        }
-    }
 
     /// Releases a sealed segment's memory, so that its records are read from disk. The index must
     /// hold only their stubs (in-memory pointers to the copies on disk). Returns false if the
