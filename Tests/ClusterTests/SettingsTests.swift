@@ -57,7 +57,7 @@ extension ClusterTests {
                 ("read.consistency", "one", .environment), ("write.consistency", "all", .file),
                 ("gossip.preset", "local", .flag), ("gossip.encryption", "prefer", .environment),
                 ("gossip.key", "hidden", .environment), ("gossip.keyFile", data + ".keys", .file),
-                ("data", data, .environment),
+                ("data", data, .environment), ("recover", "true", .environment),
                 ("fsync", "always", .file), ("max.memory", "64m", .flag),
                 ("eviction", "s3fifo", .environment),
                 ("max.valueSize", "2k", .environment), ("max.connections", "6", .file),

@@ -107,7 +107,8 @@ struct TopologyReportTests {
         view.reports[Self.id(4)] = report
         #expect(
             view.report(autoJoin: true).obstacles == [
-                "n4 is out of memory or disk space; add a node, delete keys, or restart it with more space"
+                "n4 is out of memory or disk space; add a node, delete keys, or restart it with"
+                    + " more space"
             ])
         view.reachable.remove(Self.id(4))
         view.downFor[Self.id(4)] = .seconds(1)

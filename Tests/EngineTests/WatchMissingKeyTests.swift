@@ -13,8 +13,8 @@ struct WatchMissingKeyTests {
 
     /// Purges the partition of `a` up to a time in the past, as a round of all owners does.
     private static func purge(_ nodes: [TestNode], age: Duration = .zero) {
+        let limit = HybridTimestamp(nodes[0].now.wall + (.zero - age))
         for test in nodes {
-            let limit = HybridTimestamp(test.now.wall + (.zero - age))
             _ = test.node.replica.joinPurgeRound(for: Partition(of: "a"), upTo: limit)
             _ = test.node.replica.purge(Partition(of: "a"), upTo: limit)
         }

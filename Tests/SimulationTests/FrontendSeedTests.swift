@@ -36,15 +36,17 @@ struct FrontendSeedTests {
     }
 
     @Test("Redis clients of a cluster use the fast path, transactions and chunks")
-    func redisClients() throws {
-        let report = try Self.run {
+    func redisClients() {
+        let reports = Self.seeds(3) {
             $0.hasRedisClients && $0.nodes >= 3 && $0.allowsFastPath && $0.evictingMemory == nil
-        }
+        }.map { Simulation.run(seed: $0) }
+        #expect(reports.flatMap(\.violations) == [])
+        let coverage = Set(reports.flatMap(\.coverage.keys))
         for name in ["reply on the fast path", "MULTI", "MSET", "RENAMENX", "FLUSHALL"] {
-            #expect(report.coverage["Redis \(name)"] != nil, "\(name)")
+            #expect(coverage.contains("Redis \(name)"), "\(name)")
         }
-        #expect(report.coverage.keys.count { $0.hasPrefix("add to a chunked") } >= 2)
-        #expect(report.coverage["write sent as a delta"] != nil)
+        #expect(coverage.count { $0.hasPrefix("add to a chunked") } >= 2)
+        #expect(coverage.contains("write sent as a delta"))
     }
 
     @Test("changes of expiry beside writers lose no element of a collection")

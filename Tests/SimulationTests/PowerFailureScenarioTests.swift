@@ -23,7 +23,7 @@ struct PowerFailureScenarioTests {
     }
 
     @Test(
-        "transactions and collections stay whole, and the checks fail if a restart keeps all records",
+        "transactions and collections stay whole, unless a restart keeps all records",
         arguments: [(1, .recordsAfterGaps), (3, .rootsWithoutChunks)]
             as [(Int, NodeConfiguration.PlantedBug)])
     func findsPlantedBug(nodes: Int, bug: NodeConfiguration.PlantedBug) throws {

@@ -222,7 +222,9 @@ struct PersistenceTests {
             let serial = log.files.keys.max {
                 log.files[$0]!.count < log.files[$1]!.count
             }!
-            let offset = Int.random(in: log.files[serial]!.indices, using: &generator)
+            // The file begins with a marker, which is no record of a key.
+            let recordBytes = LogMarker.linkSize..<log.files[serial]!.count
+            let offset = Int.random(in: recordBytes, using: &generator)
             log.files[serial]![offset] ^= 1 << UInt8.random(in: 0..<8, using: &generator)
             // Restore once without and once with write access to the files.
             for nextLog in [InMemorySegmentLog(), log] {

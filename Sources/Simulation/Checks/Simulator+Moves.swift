@@ -58,8 +58,8 @@ extension Simulator {
         }
     }
 
-    /// Checks that only destroyed machines are removed, and that the quorums of the remaining owners
-    /// find each acknowledged write (rule M5).
+    /// Checks that only destroyed machines are removed, and that the quorums of the remaining
+    /// owners find each acknowledged write (rule M5).
     func checkRemovals(from old: Topology, to new: Topology) {
         let removed = old.members.filter { new.member($0.id) == nil && $0.state != .leaving }
         guard !removed.isEmpty else { return }

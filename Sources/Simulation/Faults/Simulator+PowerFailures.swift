@@ -98,8 +98,8 @@ extension Simulator {
         wait(until: "recovery from the power failure", atMost: 60) { $0.quiescenceBlocker() == nil }
     }
 
-    /// Checks that the collection is one of its versions, and that no synced write is lost. A single
-    /// node must have lost only its last writes, and no part of a transaction.
+    /// Checks that the collection is one of its versions, and that no synced write is lost. A
+    /// single node must have lost only its last writes, and no part of a transaction.
     private func check(_ writes: NumberedWrites) {
         func read(_ command: [String]) -> [Int] {
             perform("read after the power failure") { [RedisOperation(command)] }

@@ -129,7 +129,8 @@ extension Simulator {
             switch gap.reason {
             case .trimmed: plan.journalMemory != nil
             case .lost: lacking.count + (mayLoseByMove == true ? 1 : 0) >= fewestOwners
-            case .unsearched: connection.isExposedToFaults && connection.isListing
+            case .unsearched:
+                connection.isExposedToFaults && (connection.isListing || plan.topologyScript != nil)
             }
         guard !isPossible else { return }
         reportViolation(

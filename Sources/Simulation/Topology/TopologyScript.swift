@@ -36,7 +36,8 @@ package struct TopologyScript: Sendable {
         case enableAutomaticRemoval
         /// Destroys a machine and waits until the cluster has removed its member.
         case automaticRemoval
-        /// Cuts all links for longer than `autoRemoveAfter`, and restores those of one machine last.
+        /// Cuts all links for longer than `autoRemoveAfter`, and restores those of one machine
+        /// last.
         case outage
         case setReplicas(Int)
         /// Begins a join or a leave, and aborts it when this percentage of its moves is left.

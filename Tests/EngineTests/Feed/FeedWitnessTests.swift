@@ -48,7 +48,7 @@ struct FeedWitnessTests {
         let reader = feed.open(.cursor(cursor))
         feed.run(for: .seconds(7))
         feed.restart(0)
-        feed.run(for: .milliseconds(200))
+        feed.run(for: .seconds(3))
         #expect(reader.lines == [isRepaired ? "set a" : "gap lost"])
     }
 

@@ -16,6 +16,7 @@ private struct TopologyFields {
     var source: NodeID? = Self.members[0].id
     var destination: NodeID? = Self.members[1].id
     var changedAt = [UInt64](repeating: 5, count: Partition.count)
+    var staleOwners: Int?
     var hasPlan = true
     var (target, targetLengths) = (Self.ones, Self.ones)
     var origin = Self.zeros
@@ -45,19 +46,26 @@ private struct TopologyFields {
     }
 
     private func writeRebalanceState(to writer: inout MsgpackWriter) {
-        for count in [3, 1, 3] { writer.writeArray(count: count) }
+        for count in [4, 1, 3] { writer.writeArray(count: count) }
         writer.write(partition)
         for node in [source, destination] { writer.write(node) }
         writer.writeArray(count: changedAt.count)
         for epoch in changedAt { writer.write(epoch) }
-        guard hasPlan else { return writer.writeNil() }
-        writer.writeArray(count: 9)
+        if hasPlan { writePlan(to: &writer) } else { writer.writeNil() }
+        writer.writeArray(count: staleOwners == nil ? 0 : 1)
+        guard let staleOwners else { return }
+        writer.writeArray(count: 2)
+        for partitionOrCount in [9, staleOwners] { writer.write(count: partitionOrCount) }
+    }
+
+    private func writePlan(to writer: inout MsgpackWriter) {
+        writer.writeArray(count: 10)
         for numbers in [target, targetLengths, origin, Self.ones] {
             writer.write(binary: Self.packed(numbers))
         }
         writer.write(count: originReplicas)
         writer.write(binary: Self.packed(originWeights))
-        for moveCountOrEpoch in [1024, 4] { writer.write(count: moveCountOrEpoch) }
+        for copiesMovesOrEpoch in [1, 1024, 4] { writer.write(count: copiesMovesOrEpoch) }
         writer.write(false)
     }
 }
@@ -125,7 +133,8 @@ struct TopologyCodecTests {
             "too few process names": { $0.processes = [""] },
             "a move of no partition": { $0.partition = 1024 },
             "a move with a single owner": { ($0.partition, $0.destination) = (1, nil) },
-            "a move without ends": { ($0.source, $0.destination) = (nil, nil) },
+            "a move from an owner to itself": { $0.source = $0.destination },
+            "as many stale owners as owners": { $0.staleOwners = 1 },
             "a source that is no owner": { $0.source = stranger },
             "a destination that is not last": {
                 ($0.source, $0.destination) = ($0.destination, $0.source)
