@@ -19,6 +19,9 @@ struct NearCacheChecker {
     private var writes: [Key: [(time: Instant, version: Version)]] = [:]
     /// The newest version that each client has written or read at QUORUM or ALL, or in a hit.
     private var seen: [Observer: Version] = [:]
+    /// When a node's cluster time was last behind true time, as it can be after a blackout. A value
+    /// from that node expires late (design decision 0031).
+    var timeLaggedAt: Instant?
 
     mutating func acknowledge(_ version: Version, of key: Key, by client: Int, at time: Instant) {
         observe(version, of: key, by: client)

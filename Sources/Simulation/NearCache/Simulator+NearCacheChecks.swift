@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 
 /// Checks that near caches are never too stale (rule N1), and that they are useful once the cluster
 /// is calm.
@@ -20,11 +21,20 @@ extension Simulator {
         return missed
     }
 
+    private var isClusterTimeLagging: Bool {
+        machinesInService.contains { machine in
+            guard let process = machine.process, process.node.knowsClusterTime else { return false }
+            return process.node.wall(at: clocks(of: machine)) + checker.skew < wall
+        }
+    }
+
     private func fault(of hit: Entry?, _ key: Key, in client: SimulatedNearCache) -> String? {
+        if blackouts > 0, isClusterTimeLagging { nearCacheChecker.timeLaggedAt = instant }
         let floor = nearCacheChecker.floor(
             of: key, for: client.client, maxStaleness: client.maxStaleness, at: instant)
         if let expiry = hit?.expiry, expiry + checker.skew < wall,
-            expiry + checker.skew < expiryCheckTime
+            expiry + checker.skew < expiryCheckTime,
+            nearCacheChecker.timeLaggedAt.map({ instant - $0 > client.maxStaleness }) ?? true
         {
             return "a value of \(key) that expired at \(expiry.milliseconds)"
         }

@@ -123,7 +123,7 @@ final class Simulator {
         return machine.process?.node.advanceClock(raw) ?? raw
     }
 
-    private func clocks(of machine: SimulatedMachine) -> MonotonicAndWallTime {
+    func clocks(of machine: SimulatedMachine) -> MonotonicAndWallTime {
         MonotonicAndWallTime(
             instant: Instant(nanoseconds: now), wall: wall + machine.clockError(at: now))
     }
