@@ -17,7 +17,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     private var checkpoint: Checkpoint?
     /// Whether every write is synced before output is sent, as with `--fsync always`.
     var isSynced: Bool
-    /// Whether the disk syncs only when it is told to, as with `--fsync off`.
+    /// Whether the disk syncs only on request, as with `--fsync off`.
     var defersSyncs = false
     /// Whether the sync of the next write fails.
     var failsNextSync = false
