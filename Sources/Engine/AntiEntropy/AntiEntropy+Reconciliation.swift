@@ -310,6 +310,11 @@ extension AntiEntropy {
         // If this node's or the peer's store is full, comparing again soon would not help, so back
         // off as if the replicas were in sync.
         scheduleNextComparison(id.peer, wasInSync: state.result == .storeFull, &context)
+        // Nothing reports that space was freed, so that backoff stays short.
+        if state.result == .storeFull {
+            let latest = context.now.instant + context.configuration.repair.interval * 8
+            update(id.peer) { $0.deadline = min($0.deadline, latest) }
+        }
         // Compare again soon to verify the transfer.
         guard state.result == .merged else { return }
         let soon = context.now.instant + context.configuration.repair.gracePeriod
