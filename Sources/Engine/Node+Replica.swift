@@ -114,7 +114,7 @@ extension Node {
         replica.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
-    /// Whether a checkpoint must be written before anything is sent.
+    /// Whether a checkpoint must be written at once.
     package var needsCheckpoint: Bool {
         replica.persistence.needsCheckpoint(isComplete: replica.isComplete(context))
     }
@@ -127,6 +127,7 @@ extension Node {
     /// Reports that a checkpoint is on disk.
     package mutating func checkpointWasWritten(_ sequence: UInt64) {
         replica.checkpointWasWritten(sequence, &context)
+        tombstoneGC.checkpointWasWritten(sequence, &context)
         recovery.advanceMoves(&context, &replica)
         dispatchEvents()
     }

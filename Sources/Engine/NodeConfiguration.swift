@@ -173,6 +173,11 @@ public struct NodeConfiguration: Sendable {
         /// A restart after a power failure keeps the roots that lack chunks, and the tombstones of
         /// chunks (violates D2).
         case rootsWithoutChunks
+        /// Recovery from a power failure accepts such roots and tombstones from a peer (violates
+        /// D2).
+        case receivedRootsWithoutChunks
+        /// A purge round ends before its participants have it on disk (violates T4).
+        case unsyncedPurges
         /// The chunks of a deleted, overwritten or expired collection are never collected (violates
         /// design decision 0062).
         case leakedChunks

@@ -121,31 +121,30 @@ struct LostRecordsTests {
             node = Self.node(log, owners: 2)
         }
         if isChunkFound { _ = node.replica.mergeAsSoleOwner(batch: [Self.history[2]], [], .repair) }
-        node.withReplica { $0.settleWithheldRoots($1) }
-        let recovering = Self.list(node)
-        #expect(recovering == (isChunkFound ? "1ab" : "1a"))
-        node.withReplica { replica, context in
-            replica.partitions.recordCopy(
-                Partition(of: Self.key), from: Self.members[1].id, peerIsInSync: false)
-            replica.settleWithheldRoots(context)
-        }
+        Self.finishRecovery(&node)
         let recovered = Self.list(node)
         #expect(recovered == (isChunkFound ? "2ab" : "1a"))
     }
 
-    @Test(
-        "a replica writes a checkpoint at once when it joins a purge round that excludes an owner",
-        arguments: [false, true])
-    func purgeRound(excludesOwner: Bool) throws {
-        var log = try Self.log(lost: [])
-        (log.isIntact, log.mayLackUnsyncedRecords) = (true, false)
-        var node = Self.node(log, owners: 2)
-        _ = node.makeCheckpoint()
-        let full = HybridTimestamp(TestNode.start)
-        let limit = excludesOwner ? full.partialLimit(round: 1) : full
-        _ = node.replica.joinPurgeRound(for: Partition(of: Self.key), upTo: limit)
-        let isUrgent = node.needsCheckpoint
-        #expect(isUrgent == excludesOwner)
+    private static func finishRecovery(_ node: inout Node) {
+        node.withReplica { replica, context in
+            let partition = Partition(of: key)
+            replica.partitions.recordCopy(partition, from: members[1].id, peerIsInSync: false)
+            replica.settleWithheldRecords(in: partition, &context)
+        }
+    }
+
+    @Test("a page says that roots are withheld until the other owners' chunks have been copied")
+    func pageWithoutRoots() throws {
+        var node = Self.node(try Self.log(lost: [2], isMissed: true), owners: 2)
+        let pull = RecoveryPullMessage(
+            partition: Partition(of: Self.key), cursor: 0, digest: .empty, horizon: .none)
+        for expected in [true, false] {
+            let page = node.withReplica { $0.handlePull(pull, epoch: $1.epoch, &$1) }
+            let reply = page?.withUnsafeBytes { RecoveryPullReplyMessage.decode($0)?.message }
+            #expect(reply?.withholdsRoots == expected)
+            node.replica.withheld.recordCopy(of: pull.partition, from: Self.members[1].id)
+        }
     }
 
     @Test(

@@ -185,6 +185,9 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             name: "horizonAck",
             samples: [HorizonAckMessage(nil).encoded(), HorizonAckMessage(digest).encoded()]
         ) { HorizonAckMessage(decoding: $0)?.encoded() },
+        MessageKind(
+            name: "horizonSynced", samples: [HorizonSyncedMessage(partitions.elements[3]).encoded()]
+        ) { HorizonSyncedMessage(decoding: $0)?.encoded() },
     ]
 
     private static let sync = [

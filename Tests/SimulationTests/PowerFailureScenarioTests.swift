@@ -23,8 +23,11 @@ struct PowerFailureScenarioTests {
     }
 
     @Test(
-        "transactions and collections stay whole, unless a restart keeps all records",
-        arguments: [(1, .recordsAfterGaps), (3, .rootsWithoutChunks)]
+        "transactions and collections stay whole, unless a planted bug is enabled",
+        arguments: [
+            (1, .recordsAfterGaps), (3, .rootsWithoutChunks), (3, .receivedRootsWithoutChunks),
+            (3, .unsyncedPurges),
+        ]
             as [(Int, NodeConfiguration.PlantedBug)])
     func findsPlantedBug(nodes: Int, bug: NodeConfiguration.PlantedBug) throws {
         let found = (1...40 as ClosedRange<UInt64>).first {
@@ -32,6 +35,7 @@ struct PowerFailureScenarioTests {
         }
         let simulator = Self.run(nodes: nodes, seed: try #require(found), bug: nil)
         #expect(simulator.violations == [])
-        #expect(simulator.coverage["write lost in a power failure"] != nil)
+        #expect(
+            simulator.coverage["write lost in a power failure"] != nil || bug == .unsyncedPurges)
     }
 }

@@ -42,10 +42,11 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// flight.
     case watermark = 60
     case watermarkReply = 61
-    /// Tombstone GC: the three steps in which owners agree on a timestamp up to which tombstones
+    /// Tombstone GC: the steps in which owners agree on a timestamp up to which tombstones
     /// may be purged.
     case horizonPropose = 62
     case horizonAck = 63
+    case horizonSynced = 124
     case horizonStable = 64
     /// Reports the versions that an owner has evicted.
     case evict = 65
@@ -164,6 +165,7 @@ extension PeerMessageKind {
         case .watermarkReply: WatermarkReplyMessage.self
         case .horizonPropose: HorizonProposeMessage.self
         case .horizonAck: HorizonAckMessage.self
+        case .horizonSynced: HorizonSyncedMessage.self
         case .horizonStable: HorizonStableMessage.self
         case .evict: EvictMessage.self
         case .behind: ReplicaBehindMessage.self

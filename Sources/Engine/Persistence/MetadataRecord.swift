@@ -19,7 +19,7 @@ enum MetadataRecord: Hashable {
     case progress(ProgressMarker, of: NodeID)
     /// Where the log ended. Only in checkpoints.
     case logEnd(LogPosition)
-    /// One of the `WithheldRoots`. Only in checkpoints.
+    /// A root among the `WithheldRecords`. Only in checkpoints.
     case withheldRoot(Record)
 
     /// The disk encoding: a one-byte tag, the fixed-width fields, and the key if there is one.

@@ -17,10 +17,9 @@ struct PersistenceState {
     /// drop of its records). It shows which of them a checkpoint covers.
     private var metadataSequence: UInt64 = 0
     private var hasLoggedEvictions = false
-    var withheldRoots = WithheldRoots()
+    var withheld = WithheldRecords()
     /// Whether a purge horizon has changed since the last checkpoint. After a power failure only
-    /// the checkpoint's horizons count, and a replica whose horizon is behind must drop its old
-    /// records.
+    /// the checkpoint's horizons count.
     private var hasNewHorizons = false
     /// Partitions whose records were dropped since the last checkpoint, with `metadataSequence` at
     /// the time. Their new purge horizons are not logged until the next checkpoint, because until
@@ -82,6 +81,11 @@ extension PersistenceState {
             restore(record, loaded.latest, &store, &horizons, &promises, &context)
         }
         if isIntact { context.progress.trustLog() }
+        if persisted.mayLackUnsyncedRecords || checkpoint?.isComplete == false,
+            context.configuration.plantedBug != .receivedRootsWithoutChunks
+        {
+            withheld.start(afterRestartAt: context.now.instant)
+        }
         for entry in horizons.entries {
             _ = store.purge(entry.partition, behind: entry.horizon.stable)
         }
@@ -143,7 +147,7 @@ extension PersistenceState {
             context.progress.restore(marker, of: member, isOwn: isOwn)
         case .logEnd: break
         case .withheldRoot(let root):
-            withheldRoots.insert(root)
+            withheld.insert(root, isReceived: false)
             context.clock.advance(root.version.clock)
         case .evictions:
             hasLoggedEvictions = true
@@ -250,7 +254,7 @@ extension PersistenceState {
         records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
         if hasLoggedEvictions { records.append(.evictions) }
         records += [.clock(context.clock.latest), .logEnd(store.logEnd)]
-        records += withheldRoots.all.map { .withheldRoot($0) }
+        records += withheld.loggedRoots.map { .withheldRoot($0) }
         records.append(.progress(context.progress.own, of: context.id))
         records += context.progress.peers.sorted { $0.key < $1.key }
             .map { .progress($0.value, of: $0.key) }

@@ -32,6 +32,7 @@ extension LocalReplica {
             .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
         reply.isServingClients = request.purpose != nil && context.isServingClients
+        reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
         if request.cursor == 0, isDraining(for: request, context) {
             reply.status = .draining
         } else if request.cursor == 0, store.digest(of: partition) == request.digest {

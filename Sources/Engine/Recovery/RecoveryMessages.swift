@@ -104,8 +104,8 @@ struct EvictionList {
 /// One page of a partition, in reply to `RecoveryPullMessage`. The body is a 56-byte header, 16
 /// bytes per eviction entry (final reply only), the skipped keys, and the concatenated records in
 /// their storage encoding. In the header's second word, bit 0 means that another page follows,
-/// bit 1 that the sender is recovering, bit 2 that it serves clients, and the upper half is the
-/// number of skipped keys.
+/// bit 1 that the sender is recovering, bit 2 that it serves clients, bit 3 that it withholds
+/// roots, and the upper half is the number of skipped keys.
 struct RecoveryPullReplyMessage: PeerMessage {
     static let kind = PeerMessageKind.pullReply
 
@@ -131,6 +131,8 @@ struct RecoveryPullReplyMessage: PeerMessage {
     var horizon: PurgeHorizon
     var evictions: EvictionList
     var isServingClients = false
+    /// Whether the sender has `WithheldRecords` that it may yet store, and that the page lacks.
+    var withholdsRoots = false
     /// The hashes of the keys that were left out for their fingerprints. Only a node that has
     /// evicted lists them, because the receiver then drops the old records that the sender lacks.
     var skippedKeys: [UInt64] = []
@@ -140,8 +142,8 @@ struct RecoveryPullReplyMessage: PeerMessage {
     func encoded(with records: [UInt8] = []) -> [UInt8] {
         var body = ByteWriter(capacity: Self.size + records.count)
         body.write(status.rawValue)
-        body.write(
-            UInt32((next == nil ? 0 : 1) | (isRecovering ? 2 : 0) | (isServingClients ? 4 : 0)))
+        let flags = [next != nil, isRecovering, isServingClients, withholdsRoots]
+        body.write(flags.reversed().reduce(0 as UInt32) { $0 << 1 | ($1 ? 1 : 0) })
         body.write(UInt32(skippedKeys.count))
         body.write(next ?? 0)
         body.write(horizon)
@@ -173,7 +175,7 @@ struct RecoveryPullReplyMessage: PeerMessage {
         _ body: UnsafeRawBufferPointer
     ) -> (message: RecoveryPullReplyMessage, records: UnsafeRawBufferPointer)? {
         guard body.count >= size, let status = Status(rawValue: body.word(at: 0)),
-            body.word(at: 8) & 0xffff_ffff <= 7, body.word(at: 32) <= body.word(at: 24)
+            body.word(at: 8) & 0xffff_ffff <= 15, body.word(at: 32) <= body.word(at: 24)
         else { return nil }
         let horizon = PurgeHorizon(
             limit: HybridTimestamp(rawValue: body.word(at: 24)),
@@ -186,6 +188,7 @@ struct RecoveryPullReplyMessage: PeerMessage {
             status, next: next, isRecovering: body.word(at: 8) & 2 == 2, horizon: horizon,
             evictions: evictions)
         message.isServingClients = body.word(at: 8) & 4 == 4
+        message.withholdsRoots = body.word(at: 8) & 8 == 8
         message.skippedKeys = stride(from: start, to: end, by: 8).map { body.word(at: $0) }
         return (message, UnsafeRawBufferPointer(rebasing: body[end...]))
     }

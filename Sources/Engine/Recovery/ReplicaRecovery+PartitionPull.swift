@@ -17,6 +17,8 @@ extension ReplicaRecovery {
         var retriesLeft = 4
         /// Whether every record received so far could be merged.
         var isFullyMerged = true
+        /// Whether the peer withheld roots from any of the pages.
+        var mayLackRoots = false
         /// Hashes of the keys copied so far.
         var keyHashes: [UInt64] = []
         var span: OpenSpan?

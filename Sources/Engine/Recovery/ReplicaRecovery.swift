@@ -166,7 +166,10 @@ extension ReplicaRecovery {
                 }
             }
         }
-        replica.settleWithheldRoots(context)
+        for partition in replica.withheld.partitions {
+            replica.settleWithheldRecords(in: partition, &context)
+        }
+        if replica.recoveringCount == 0 { replica.withheld.stop() }
         resume(&context, replica)
         advanceMoves(&context, &replica)
     }
@@ -183,6 +186,10 @@ extension ReplicaRecovery {
         for exchange in replica.partitions.pendingCopies(limit: 4096, isReachable: linked.contains)
         {
             enqueue(exchange.partition, from: exchange.peer)
+        }
+        for partition in replica.withheld.partitions {
+            let owners = replica.withheld.uncopiedOwners(of: partition, context)
+            for owner in owners where linked.contains(owner) { enqueue(partition, from: owner) }
         }
         startPulls(&context, replica)
     }
@@ -297,6 +304,7 @@ extension ReplicaRecovery {
             !replica.adoptHorizon(message.horizon, of: pull.partition, &context),
             mergePage(records, of: message, &pull, &context, &replica)
         else { return endPull(pull, isComplete: false, &context, &replica) }
+        if message.withholdsRoots { pull.mayLackRoots = true }
         if message.status == .differs {
             pull.fingerprints = replica.fingerprints(of: pull.partition)
         }
@@ -306,7 +314,7 @@ extension ReplicaRecovery {
         }
         mergeEvictionHistory(message, &pull, &context, &replica)
         if pull.isFullyMerged, pull.purpose == .recovery {
-            completePull(pull, isPeerInSync: !message.isRecovering, &context, &replica)
+            completePull(&pull, isPeerInSync: !message.isRecovering, &context, &replica)
         }
         endPull(pull, isComplete: pull.isFullyMerged, &context, &replica)
     }
@@ -340,7 +348,11 @@ extension ReplicaRecovery {
         pull.keyHashes += merged.keyHashes + message.skippedKeys
         guard pull.purpose != .recovery else {
             context.metrics.recordsSynced += UInt64(merged.accepted)
-            if merged.isFull { outOfSpace.insert(partition) }
+            if merged.isFull {
+                outOfSpace.insert(partition)
+                // The chunks that withheld tombstones would delete may be what fills the store.
+                replica.withheld.stop()
+            }
             return true
         }
         if !records.isEmpty { moves.isOutOfSpace = merged.isFull }
@@ -382,25 +394,29 @@ extension ReplicaRecovery {
     /// Records that all of the peer's records of a partition have been merged. A copy that started
     /// while writes of this node's previous boot could still complete (before
     /// `previousBootDeadline`), or before the topology was verified (rule M4), does not count and
-    /// must be repeated.
+    /// must be repeated. Nor does a copy from a peer that withholds roots.
     private mutating func completePull(
-        _ pull: PartitionPull, isPeerInSync: Bool, _ context: inout NodeContext,
+        _ pull: inout PartitionPull, isPeerInSync: Bool, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard replica.recoveringCount > 0, let verifiedAt = context.topologyVerifiedAt else {
-            return
-        }
-        let earliestStart = max(previousBootDeadline, verifiedAt)
-        if pull.startedAt >= earliestStart {
+        guard replica.recoveringCount > 0 else { return }
+        let earliestStart = max(previousBootDeadline, context.topologyVerifiedAt ?? .distantFuture)
+        if pull.startedAt < earliestStart {
+            if context.now.instant >= earliestStart { enqueue(pull.partition, from: pull.peer) }
+        } else if !pull.mayLackRoots {
             replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
-            replica.settleWithheldRoots(context)
             replica.partitions.recoveryWritesDeadline =
                 context.now.instant + context.timeouts.operation
-        } else if context.now.instant >= earliestStart {
-            enqueue(pull.partition, from: pull.peer)
+        }
+        if replica.settleWithheldRecords(in: pull.partition, &context) {
+            replica.withheld.recordCopy(of: pull.partition, from: pull.peer)
+        } else {
+            outOfSpace.insert(pull.partition)
+            pull.isFullyMerged = false
         }
         guard replica.recoveringCount == 0 else { return }
+        replica.withheld.stop()
         logRecoveryFinished(&context, replica)
         context.events.append(.metadataChanged)
     }

@@ -61,6 +61,7 @@ extension LocalReplica {
         if let promise, let reply = promiseRejection(record, hash, promising: promise, to: ballot) {
             return reply
         }
+        if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
         switch store.merge(record, hash: hash, ifNotAbove: expected, admission: admission) {
         case .accepted, .identical:
             if !blockedKeys.isEmpty, !record.isTombstone, blockedKeys.contains(hash) {
@@ -116,6 +117,7 @@ extension LocalReplica {
             merged.isComplete = false
             return
         }
+        if withheld.isActive, withhold(record, hash, context) { return }
         switch store.merge(record, hash: hash, isCopy: true, admission: admission) {
         case .accepted:
             merged.accepted += 1
@@ -167,7 +169,8 @@ extension LocalReplica {
         _ partition: Partition, upTo limit: HybridTimestamp, evenIfEmpty: Bool = true
     ) -> Bool {
         horizons.reset(partition, above: limit)
-        guard store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
+        let count = withheld.removeAll(in: partition) { $0.version.clock <= limit }
+        guard count + store.discard(partition, upTo: limit) > 0 || evenIfEmpty else { return false }
         store.resetEvictionHistory(of: partition)
         if isPersistent { persistence.recordReset(of: partition) }
         return true
@@ -204,9 +207,6 @@ extension LocalReplica {
         -> PartitionDigest
     {
         horizons.joinRound(partition, upTo: limit)
-        // The excluded owner drops its records when it learns of the purge. A participant that has
-        // forgotten the round in a power failure would follow it and drop the remaining copies.
-        if isPersistent, !limit.isFullRoundLimit { _ = persistence.requestCheckpoint() }
         return store.digest(of: partition, upTo: limit)
     }
 
@@ -322,8 +322,7 @@ extension LocalReplica {
 
     /// Merges the eviction history of another owner.
     ///
-    /// - Parameter keyHashes: the keys that the other owner stores; nil if they are the same as
-    ///   here.
+    /// - Parameter keyHashes: the keys of the other owner; nil if they are the same as here.
     mutating func mergeEvictionHistory(
         _ evictions: EvictionList, of partition: Partition, holding keyHashes: Set<UInt64>?
     ) {
@@ -362,17 +361,18 @@ extension LocalReplica {
         if !persisted.segments.isEmpty { partitions.waitForTime() }
     }
 
-    /// Stores or drops the withheld roots of the partitions that have recovered. It must be called
-    /// before such a partition answers a request.
-    mutating func settleWithheldRoots(_ context: borrowing NodeContext) {
-        let roots = persistence.withheldRoots.take(unlessRecoveringIn: partitions)
-        var complete: Set<Key> = []
-        for root in roots where hasChunks(of: root) { complete.insert(root.key) }
-        for root in roots where admits(withheld: root, complete: complete, context) {
-            let outcome = store.merge(batch: [root], admission: .repair)
-            // This may be the only copy, so it waits for the next call.
-            if case .overloaded = outcome { persistence.withheldRoots.insert(root) }
+    var withheld: WithheldRecords {
+        _read { yield persistence.withheld }
+        _modify { yield &persistence.withheld }
+    }
+
+    /// Merges a record that was withheld, or its replacement. Returns false if the store is full.
+    mutating func merge(settled record: Record) -> Bool {
+        let outcome = record.encoded().withUnsafeBytes { bytes in
+            let view = RecordView(start: bytes.baseAddress!)
+            return store.merge(view, hash: store.hash(of: view), isCopy: true, admission: .repair)
         }
+        if case .overloaded = outcome { return false } else { return true }
     }
 
     mutating func recordSync(upTo position: LogPosition) { store.recordSync(upTo: position) }

@@ -49,6 +49,8 @@ extension TombstoneGC {
         let others = round.participants.filter { $0 != context.id }
         round.digest = replica.joinPurgeRound(for: partition, upTo: round.limit)
         round.request = context.nextID()
+        let isUnsynced = persistJoin(partition, round.request, for: context.id, context, &replica)
+        round.unsynced = isUnsynced ? [context.id] : []
         round.waiting = Set(others)
         round.differs = false
         round.isAwaitingAcks = true
@@ -67,17 +69,18 @@ extension TombstoneGC {
         _ message: HorizonProposeMessage, _ request: UInt64, from peer: NodeID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        var digest: PartitionDigest?
+        var ack = HorizonAckMessage(nil)
         let partition = message.partition
         if replica.state(of: partition, context).countsForQuorum,
             context.clock.observe(message.limit, at: context.now.wall)
         {
-            digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
+            ack.digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
+            ack.isUnsynced = persistJoin(partition, request, for: peer, context, &replica)
             joinedRounds[partition] = (
                 message.limit, context.now.instant + context.timeouts.operation
             )
         }
-        _ = context.send(HorizonAckMessage(digest), request, to: peer)
+        _ = context.send(ack, request, to: peer)
     }
 
     mutating func handleAck(
@@ -90,6 +93,7 @@ extension TombstoneGC {
             round.waiting.remove(peer) != nil
         else { return }
         if let digest = message.digest {
+            if message.isUnsynced { round.unsynced.insert(peer) }
             if digest != round.digest {
                 round.differs = true
                 context.markDirty(partition, at: peer)
@@ -123,6 +127,15 @@ extension TombstoneGC {
             return
         }
         rounds[partition] = nil
+        guard !round.unsynced.isEmpty else { return complete(round, partition, &context, &replica) }
+        round.deadline = context.now.instant + context.timeouts.operation * 4
+        agreedRounds[partition] = round
+    }
+
+    func complete(
+        _ round: Round, _ partition: Partition, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
         context.metrics.tombstoneGC.completedRounds += 1
         if !round.limit.isFullRoundLimit { context.metrics.tombstoneGC.partialRounds += 1 }
         let message = HorizonStableMessage(partition, round.limit)
@@ -137,6 +150,7 @@ extension TombstoneGC {
     mutating func handleRoundTimeouts(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         requestOverdueResults(&context, replica)
         guard inProgressCount > 0 else { return }
+        completeSyncedRounds(&context, &replica)
         let due = rounds.filter { $0.value.deadline <= context.now.instant }.keys
         for partition in due.sorted(by: { $0.number < $1.number }) {
             guard let round = rounds[partition], !round.isAwaitingAcks, round.retriesLeft > 0,
@@ -171,9 +185,7 @@ extension TombstoneGC {
 
     /// Abandons the rounds of partitions whose owners have changed, and forgets former members.
     mutating func adoptTopology(changing changed: PartitionSet, _ context: inout NodeContext) {
-        for partition in rounds.keys where changed.contains(partition) {
-            abandon(partition, &context)
-        }
+        for partition in changed.elements { abandon(partition, &context) }
         for node in unreachableSince.keys where context.topology?.member(node) == nil {
             unreachableSince[node] = nil
             excluded.remove(node)
@@ -182,8 +194,10 @@ extension TombstoneGC {
 
     /// Abandons a round. Horizons that were already raised stay raised, which is safe; the next
     /// round raises them further.
-    private mutating func abandon(_ partition: Partition, _ context: inout NodeContext) {
-        guard rounds.removeValue(forKey: partition) != nil else { return }
+    mutating func abandon(_ partition: Partition, _ context: inout NodeContext) {
+        let round =
+            rounds.removeValue(forKey: partition) ?? agreedRounds.removeValue(forKey: partition)
+        guard round != nil else { return }
         context.metrics.tombstoneGC.abandonedRounds += 1
     }
 }

@@ -22,6 +22,8 @@ struct TombstoneGC {
         /// digest.
         var waiting: Set<NodeID> = []
         var differs = false
+        /// The participants that do not have the round on disk yet.
+        var unsynced: Set<NodeID> = []
         var retriesLeft = 6
         /// When to retry or abandon the round.
         var deadline: Instant
@@ -37,7 +39,19 @@ struct TombstoneGC {
         let deadline: Instant
     }
 
+    /// A proposal that this node has joined, and the checkpoint that will record it.
+    struct UnsyncedJoin {
+        let request: UInt64
+        let coordinator: NodeID
+        let sequence: UInt64
+    }
+
+    /// The rounds whose participants are comparing their digests.
     var rounds: [Partition: Round] = [:]
+    /// The rounds whose digests match, and which wait for checkpoints. They do not count towards
+    /// `maxRounds`, so that one checkpoint covers many.
+    var agreedRounds: [Partition: Round] = [:]
+    var unsyncedJoins: [Partition: UnsyncedJoin] = [:]
     /// The limits of the rounds that this node has joined, and when their results are overdue.
     var joinedRounds: [Partition: (limit: HybridTimestamp, deadline: Instant)] = [:]
     var poll: WatermarkPoll?
@@ -62,5 +76,5 @@ struct TombstoneGC {
     init(now: Instant) { (nextPoll, nextEarlyPoll) = (now, now) }
 
     /// Number of running and queued rounds.
-    var inProgressCount: Int { rounds.count + queue.count }
+    var inProgressCount: Int { rounds.count + agreedRounds.count + queue.count }
 }

@@ -80,10 +80,12 @@ struct HorizonAckMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.horizonAck
 
     var digest: PartitionDigest?
+    /// Whether the round must wait for the sender's `HorizonSyncedMessage`.
+    var isUnsynced = false
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 25)
-        body.write(UInt8(digest == nil ? 0 : 1))
+        body.write(UInt8(digest == nil ? 0 : isUnsynced ? 2 : 1))
         if let digest { body.write(digest) }
         return body.bytes
     }
@@ -92,9 +94,11 @@ struct HorizonAckMessage: DecodablePeerMessage, Equatable {
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        switch reader.readUInt8() {
+        let status = reader.readUInt8()
+        isUnsynced = status == 2
+        switch status {
         case 0: digest = nil
-        case 1:
+        case 1, 2:
             guard let digest = reader.readDigest() else { return nil }
             self.digest = digest
         default: return nil
@@ -105,6 +109,31 @@ struct HorizonAckMessage: DecodablePeerMessage, Equatable {
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.tombstoneGC.handleAck(
             self, envelope.request, from: envelope.sender, &node.context, &node.replica)
+    }
+}
+
+/// Second reply to `HorizonProposeMessage`: the sender has the round and its records on disk.
+struct HorizonSyncedMessage: DecodablePeerMessage {
+    static let kind = PeerMessageKind.horizonSynced
+
+    var partition: Partition
+
+    init(_ partition: Partition) { self.partition = partition }
+
+    func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 2)
+        body.write(partition.number)
+        return body.bytes
+    }
+
+    init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard body.count == 2, let partition = reader.readPartition() else { return nil }
+        self.init(partition)
+    }
+
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.tombstoneGC.handleSynced(partition, envelope.request, from: envelope.sender)
     }
 }
 

@@ -81,6 +81,11 @@ extension Node {
         return context.now.wall - oldest
     }
 
+    /// The timestamp up to which this replica rejects writes to the partition (rule T2).
+    package func purgeHorizon(of partition: Partition) -> HybridTimestamp {
+        replica.horizons[partition].limit
+    }
+
     /// The timestamp up to which all owners of the partition have agreed on its records (rule T4).
     package func stablePoint(of partition: Partition) -> HybridTimestamp {
         replica.horizons[partition].stable

@@ -20,6 +20,10 @@ extension Server {
     /// a checkpoint, so waiting lets one checkpoint cover many such files.
     private static let checkpointInterval = Duration.seconds(2)
 
+    /// How much longer a checkpoint waits if it only marks the log as synced, with the `off`
+    /// policy. Damage before that mark does not end the log after a power failure.
+    private static let writebackDelay = Duration.seconds(28)
+
     /// Loads or creates the node's identity, with a boot epoch (the number of this run) above all
     /// previous ones. The persisted ID is used only if the node has joined a cluster; otherwise the
     /// ID is derived from the cluster and node names.
@@ -132,7 +136,13 @@ extension Server {
         guard let wal = writeAheadLog, !isDiskBusy else { return .distantFuture }
         if node.needsCheckpoint { return now.instant }
         let sync = wal.policy == .batch && wal.hasUnsynced ? nextSync : .distantFuture
-        return min(sync, node.wantsCheckpoint ? nextCheckpoint : .distantFuture)
+        return min(sync, nextRoutineCheckpoint(wal))
+    }
+
+    private func nextRoutineCheckpoint(_ wal: WriteAheadLog) -> Instant {
+        if node.wantsCheckpoint { return nextCheckpoint }
+        return wal.policy == .off && wal.hasUnsynced
+            ? nextCheckpoint + Self.writebackDelay : .distantFuture
     }
 
     func runDiskMaintenance() {
@@ -142,7 +152,8 @@ extension Server {
         guard !isDiskBusy, failure == nil else { return }
         wal.closeSealedFiles()
         if node.needsCheckpoint || wal.hasTooManySealedFiles || wal.newFiles.isLong
-            || (node.wantsCheckpoint && (nextCheckpoint <= now.instant || wal.isOutOfSpace))
+            || nextRoutineCheckpoint(wal) <= now.instant
+            || (wal.isOutOfSpace && node.wantsCheckpoint)
         {
             writeCheckpoint(wal)
         } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now.instant {

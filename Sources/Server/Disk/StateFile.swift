@@ -20,8 +20,8 @@ public enum NodeSyncPolicy: String, Sendable, CaseIterable {
     /// Syncs the log every 10 ms, so a power failure can lose the most recent writes. Changes to
     /// the node's identity and topology are synced immediately.
     case batch
-    /// Leaves writing back to the operating system. The log is synced only at checkpoints and at
-    /// shutdown. Votes on the topology are still synced immediately.
+    /// Leaves writing back to the operating system. The log is synced only at checkpoints, at least
+    /// every 30 seconds. Votes on the topology are still synced immediately.
     case off
 }
 

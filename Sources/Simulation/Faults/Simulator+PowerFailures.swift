@@ -32,7 +32,7 @@ private struct NumberedWrites {
     }
 }
 
-/// Power failures of all nodes under `--fsync batch` or `off` (design decision 0116). They lose
+/// Power failures of most nodes under `--fsync batch` or `off` (design decision 0116). They lose
 /// acknowledged writes, which no other check allows, so they come last and have their own keys.
 extension Simulator {
     func checkPowerFailures() {
@@ -44,11 +44,43 @@ extension Simulator {
                 prefix: "power\(round):", kind: random.pick([.list, .hash, .set, .sortedSet]))
             for _ in 0..<random.pick([3, 30]) { write(&writes) }
             wait(until: "the cluster to converge", atMost: 60) { $0.quiescenceBlocker() == nil }
-            writeWithoutSyncs(&writes)
-            cutPower()
+            let partition = Partition(of: Key(writes.collectionKey))
+            let owners = owners(of: partition)
+            let odd = random.pick(owners)
+            writeWithoutSyncs(&writes, odd: odd, mayLag: owners.count > 2)
+            if random.oneIn(4) { waitForPurge(of: partition) }
+            let stable = stablePoint(of: partition)
+            cutPower(sparing: owners.count > 2 && random.oneIn(2) ? odd : nil) {
+                checkHorizons(of: partition, reach: stable)
+            }
             check(writes)
         }
         checkChunks()
+    }
+
+    private func owners(of partition: Partition) -> [SimulatedMachine] {
+        let owners = machinesInService[0].process?.node.topology?.owners(of: partition) ?? []
+        return owners.compactMap { machine(of: $0) }
+    }
+
+    private func stablePoint(of partition: Partition) -> HybridTimestamp? {
+        owners(of: partition).compactMap { $0.process?.node.stablePoint(of: partition) }.max()
+    }
+
+    /// Runs until the first owner has purged the partition, or for two seconds.
+    private func waitForPurge(of partition: Partition) {
+        let (before, end) = (stablePoint(of: partition), now + 2 * Self.second)
+        while now < end, stablePoint(of: partition) == before { run(until: now + 1_000_000) }
+    }
+
+    /// Checks that no owner has forgotten a round whose result another one has applied (rule T4).
+    private func checkHorizons(of partition: Partition, reach stable: HybridTimestamp?) {
+        for owner in owners(of: partition) {
+            guard let stable, let horizon = owner.process?.node.purgeHorizon(of: partition),
+                horizon < stable
+            else { continue }
+            violations.append("power failure: \(owner.name) has forgotten a completed purge round")
+        }
     }
 
     private func write(_ writes: inout NumberedWrites) {
@@ -58,19 +90,17 @@ extension Simulator {
 
     /// Syncs all nodes and then writes on, while one node syncs at random. If the others are a
     /// majority, that node also misses some writes, so that it has roots without their chunks.
-    private func writeWithoutSyncs(_ writes: inout NumberedWrites) {
+    private func writeWithoutSyncs(
+        _ writes: inout NumberedWrites, odd: SimulatedMachine, mayLag: Bool
+    ) {
         writes.synced = writes.count
         for machine in machinesInService {
             writeCheckpoint(of: machine, leavesFiles: false)
             machine.wal?.defersSyncs = true
         }
-        let owners = machinesInService[0].process?.node.topology?
-            .owners(of: Partition(of: Key(writes.collectionKey)))
-        guard let owners, let odd = machine(of: random.pick(owners)) else { return }
-        // The writes end before any of their tombstones can be purged.
         let end = now + Self.second / 4
         for _ in 0..<Int.random(in: 3...24, using: &random) {
-            let isLagging = owners.count > 2 && random.oneIn(3)
+            let isLagging = mayLag && random.oneIn(3)
             selectiveLosses =
                 isLagging
                 ? [SelectiveLoss(kind: .incomingWrites, machine: odd.index, end: end)] : []
@@ -82,17 +112,21 @@ extension Simulator {
         selectiveLosses = []
     }
 
-    /// Restarts all nodes after a power failure, and sometimes again while they are recovering.
-    private func cutPower() {
+    /// Restarts the nodes after a power failure, and sometimes again while they are recovering.
+    private func cutPower(sparing survivor: SimulatedMachine?, afterRestart: () -> Void) {
+        let failing = machinesInService.filter { $0 !== survivor }
+        for machine in machinesInService { machine.wal?.defersSyncs = false }
         for _ in 0..<random.pick([1, 1, 2]) {
             log { "power failure" }
             count("power failure with unsynced writes")
-            for machine in machinesInService {
+            for machine in failing {
                 crash(machine.index)
                 machine.wal?.losePower(&random)
-                machine.wal?.defersSyncs = false
             }
-            for machine in machinesInService { start(machine.index) }
+            // The survivor runs on while the other machines boot.
+            if survivor != nil { run(until: now + 2 * Self.second) }
+            for machine in failing { start(machine.index) }
+            afterRestart()
             run(until: now + Int64.random(in: 0...Self.second, using: &random))
         }
         wait(until: "recovery from the power failure", atMost: 60) { $0.quiescenceBlocker() == nil }

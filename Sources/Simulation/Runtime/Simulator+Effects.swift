@@ -42,7 +42,10 @@ extension Simulator {
             return false
         }
         if machine.configuration.plantedBug != .repliesBeforePersist { wal.write(&process.node) }
-        if process.node.needsCheckpoint { writeCheckpoint(of: machine, leavesFiles: false) }
+        // A disk with a backlog of unsynced writes is slow to write a checkpoint.
+        if process.node.needsCheckpoint, !wal.defersSyncs || random.oneIn(8) {
+            writeCheckpoint(of: machine, leavesFiles: false)
+        }
         guard !wal.defersSyncs else { return true }
         // Checkpoint and sync at random times. Some checkpoints leave obsolete files behind, as a
         // crash would.

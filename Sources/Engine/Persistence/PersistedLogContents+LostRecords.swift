@@ -1,45 +1,5 @@
-import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
-
-/// The roots of large collections that a replica found without all of their chunks after it had
-/// lost unsynced records (design decision 0116).
-///
-/// The other owners may have lost those chunks too, and a root that spreads would then replace
-/// their last complete version. The replica therefore keeps such a root out of its store until
-/// recovery has shown whether the chunks exist.
-struct WithheldRoots {
-    private var roots: [Partition: [Record]] = [:]
-
-    /// Time after which an operating system has written a record back, under every fsync policy.
-    private static let maxUnsyncedAge = Duration.seconds(600)
-
-    /// All roots, by partition.
-    var all: [Record] { roots.sorted { $0.key.number < $1.key.number }.flatMap(\.value) }
-
-    mutating func insert(_ root: Record) {
-        roots[Partition(of: root.key), default: []].append(root)
-    }
-
-    /// Removes the roots of the partitions that are not recovering, and returns them newest first.
-    mutating func take(unlessRecoveringIn partitions: PartitionStates) -> [Record] {
-        roots.keys.filter { !partitions.isRecovering($0) }
-            .flatMap { roots.removeValue(forKey: $0) ?? [] }
-            .sorted { ($0.version, $0.key) > ($1.version, $1.key) }
-    }
-
-    /// Returns the timestamp up to which no owner can have lost a record in a power failure.
-    ///
-    /// - Parameter latest: The latest timestamp that this node has seen.
-    static func settled(before latest: HybridTimestamp) -> HybridTimestamp {
-        HybridTimestamp(latest.wall + (.zero - maxUnsyncedAge))
-    }
-}
-
-extension Record {
-    /// The keys of the chunks that this root lists.
-    var chunkKeys: [Key] { ChunkedList.names(in: value).map { InternalKey.chunk($0, of: key) } }
-}
 
 /// The records of large collections in a log.
 private struct LoggedCollections {
@@ -54,9 +14,7 @@ private struct LoggedCollections {
 
     mutating func add(_ record: RecordView, in segment: Int) {
         if record.isTombstone {
-            guard InternalKey.contains(record.key), InternalKey.parseChunk(Array(record.key)) != nil
-            else { return }
-            chunkTombstones.append((record, segment))
+            if record.isChunkTombstone { chunkTombstones.append((record, segment)) }
         } else if record.contentType.isChunked {
             roots[Key(Array(record.key)), default: []].append((record, segment))
         } else if record.contentType.isChunk {
@@ -124,7 +82,7 @@ extension PersistedLogContents {
             }
         }
         guard !collections.hasLegacyChunks else { return }
-        let settled = WithheldRoots.settled(before: latest)
+        let settled = WithheldRecords.settled(before: latest)
         for (record, position) in collections.incompleteRoots + collections.chunkTombstones
         where record.clock > max(settled, horizons[record.partition].stable) {
             let segment = segments[position]
@@ -133,30 +91,5 @@ extension PersistedLogContents {
             guard !record.isTombstone else { continue }
             checkpoint?.metadataRecords.append(MetadataRecord.withheldRoot(record.record).encoded)
         }
-    }
-}
-
-extension LocalReplica {
-    /// Whether a withheld root belongs in the store, now that its partition has recovered.
-    ///
-    /// It does if recovery has found all of its chunks. It also does if the collection is older
-    /// than the power failure and has no other version, so that commands report the loss.
-    ///
-    /// - Parameter complete: The keys for which a withheld root has all of its chunks.
-    func admits(withheld root: Record, complete: Set<Key>, _ context: borrowing NodeContext) -> Bool
-    {
-        let partition = Partition(of: root.key)
-        guard context.isOwner(of: partition) else { return false }
-        // The key may have been deleted, and its tombstone purged.
-        let stable = horizons[partition].stable
-        guard root.version.clock > stable else { return false }
-        if hasChunks(of: root) { return true }
-        let settled = max(stable, WithheldRoots.settled(before: root.version.clock))
-        return !complete.contains(root.key) && store.find(root.key) == nil
-            && root.chunkKeys.contains { store.find($0).map { $0.clock <= settled } ?? false }
-    }
-
-    func hasChunks(of root: Record) -> Bool {
-        root.chunkKeys.allSatisfy { store.find($0)?.isTombstone == false }
     }
 }
