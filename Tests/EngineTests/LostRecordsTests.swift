@@ -134,6 +134,35 @@ struct LostRecordsTests {
         }
     }
 
+    @Test(
+        "a peer's root whose chunk is on no owner is superseded, unless the chunk may be evicted",
+        arguments: [false, true])
+    func receivedRoot(hasEvicted: Bool) throws {
+        var log = try Self.log(lost: [2, 3, 4])
+        if hasEvicted { log.checkpoint?.metadataRecords.append(MetadataRecord.evictions.encoded) }
+        var node = Self.node(log, owners: 2)
+        let page = Self.history[3].encoded() + Self.history[4].encoded()
+        node.withReplica { replica, context in
+            // The records were written ten seconds before the restart.
+            context.now = MonotonicAndWallTime(
+                instant: context.now.instant, wall: TestNode.start + .seconds(10))
+            context.time.members = 1
+            context.time.evaluate(at: context.now.instant)
+            let horizons = HorizonList(Partition(of: Self.key), .none)
+            page.withUnsafeBytes {
+                _ = replica.mergeCopies($0, from: horizons, accepts: { _ in true }, &context)
+            }
+        }
+        let recovering = Self.list(node)
+        #expect(recovering == "1a")
+        Self.finishRecovery(&node)
+        let root = node.store.find(Self.key)?.record
+        let chunk = node.store.find(Self.chunkKey("a"))?.record
+        #expect(root?.value == Self.history[hasEvicted ? 3 : 1].value)
+        #expect(root?.version.clock == Self.version(2).clock)
+        #expect(chunk?.kind == (hasEvicted ? .tombstone : .value))
+    }
+
     @Test("a page says that roots are withheld until the other owners' chunks have been copied")
     func pageWithoutRoots() throws {
         var node = Self.node(try Self.log(lost: [2], isMissed: true), owners: 2)

@@ -39,6 +39,7 @@ extension LocalReplica {
         }
         let tombstones = keys.map { $0[0].record }.filter { $0.kind == .tombstone }
         guard hasSpace, settle(tombstones, in: partition, &context) else {
+            withheld.stop()
             partitions.beginRecovery(of: partition)
             return false
         }
@@ -104,8 +105,14 @@ extension LocalReplica {
 
     /// Whether a chunk of the root is on no owner, although it was neither deleted nor evicted.
     private func isLost(_ root: Record, _ context: borrowing NodeContext) -> Bool {
-        context.time.isKnown && withheld.precedesRestart(root.version.clock, at: context.now)
-            && root.chunkKeys.contains { store.find($0) == nil && !store.wasEvicted($0) }
+        guard context.time.isKnown, withheld.precedesRestart(root.version.clock, at: context.now)
+        else { return false }
+        // The store refuses the copy of a chunk that it may have evicted, although a peer has it.
+        return root.chunkKeys.contains { key in
+            store.find(key) == nil
+                && key.bytes.withUnsafeBytes { store.evictionLimit(of: $0, Partition(of: key)) }
+                    == nil
+        }
     }
 
     private func hasSettledChunk(_ root: Record) -> Bool {

@@ -27,6 +27,8 @@ package struct RecoveryTracker: Sendable {
         /// The peers in `reconciled` that were not themselves recovering when their data was
         /// copied.
         var inSync: Set<NodeID> = []
+        /// How many copies from each peer did not count.
+        var incompleteCopies: [NodeID: Int] = [:]
     }
 
     /// Pass `isRecovering: false` for a node whose data is intact; all its partitions start in
@@ -55,6 +57,11 @@ package struct RecoveryTracker: Sendable {
         updateProgress(partition, peers)
     }
 
+    /// Records a copy that may lack records, so that the other peers are tried first.
+    mutating func recordIncompleteCopy(_ partition: Partition, from peer: NodeID) {
+        progress[Int(partition.number)]?.incompleteCopies[peer, default: 0] += 1
+    }
+
     /// Restarts recovery of a partition that has lost data.
     package mutating func restartRecovery(_ partition: Partition) {
         if topology.isOwner(node, of: partition) { updateProgress(partition, ReconciledPeers()) }
@@ -73,6 +80,7 @@ package struct RecoveryTracker: Sendable {
             // Retry peers that were recovering at the last exchange; they may be in sync by now.
             let retries = peers.filter(known.reconciled.contains)
             let untried = peers.filter { !known.reconciled.contains($0) }
+                .sorted { known.incompleteCopies[$0] ?? 0 < known.incompleteCopies[$1] ?? 0 }
             let missing = min(needed(for: partition) - known.inSync.count, limit - exchanges.count)
             exchanges += (untried + retries).prefix(missing).map {
                 Exchange(partition: partition, peer: $0)

@@ -403,7 +403,9 @@ extension ReplicaRecovery {
         let earliestStart = max(previousBootDeadline, context.topologyVerifiedAt ?? .distantFuture)
         if pull.startedAt < earliestStart {
             if context.now.instant >= earliestStart { enqueue(pull.partition, from: pull.peer) }
-        } else if !pull.mayLackRoots {
+        } else if pull.mayLackRoots {
+            replica.partitions.recordIncompleteCopy(pull.partition, from: pull.peer)
+        } else {
             replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
             replica.partitions.recoveryWritesDeadline =

@@ -75,6 +75,10 @@ extension PartitionStates {
         recovery?.pending(limit: limit, isReachable: isReachable) ?? []
     }
 
+    mutating func recordIncompleteCopy(_ partition: Partition, from peer: NodeID) {
+        recovery?.recordIncompleteCopy(partition, from: peer)
+    }
+
     /// Records that all of a peer's records of the partition have been merged.
     mutating func recordCopy(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) {
         recovery?.recordReconciled(partition, with: peer, isPeerInSync: peerIsInSync)

@@ -5,6 +5,11 @@ import GrepvineStorage
 /// owner that had forgotten the round in a power failure would consider itself excluded from it,
 /// and drop its records.
 extension TombstoneGC {
+    /// How long a round waits for the checkpoints of other participants.
+    func checkpointTimeout(_ context: borrowing NodeContext) -> Duration {
+        context.timeouts.operation * 4
+    }
+
     /// Requests a checkpoint for a round that this node has just joined. Returns false if the round
     /// need not wait for one.
     mutating func persistJoin(
@@ -12,21 +17,25 @@ extension TombstoneGC {
         _ context: borrowing NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
         guard replica.isPersistent else { return false }
-        unsyncedJoins[partition] = UnsyncedJoin(
-            request: request, coordinator: coordinator, sequence: replica.requestCheckpoint())
+        unsyncedJoins.removeAll { $0.partition == partition && $0.coordinator == coordinator }
+        let sequence = replica.requestCheckpoint()
+        unsyncedJoins.append(
+            UnsyncedJoin(
+                partition: partition, request: request, coordinator: coordinator, sequence: sequence
+            ))
         return context.configuration.plantedBug != .unsyncedPurges
     }
 
     /// Reports the rounds that a checkpoint covers to their coordinators.
     mutating func checkpointWasWritten(_ sequence: UInt64, _ context: inout NodeContext) {
-        let synced = unsyncedJoins.filter { $0.value.sequence <= sequence }
-        for (partition, join) in synced.sorted(by: { $0.key.number < $1.key.number }) {
-            unsyncedJoins[partition] = nil
+        let synced = unsyncedJoins.prefix { $0.sequence <= sequence }
+        unsyncedJoins.removeFirst(synced.count)
+        for join in synced {
             if join.coordinator == context.id {
-                handleSynced(partition, join.request, from: context.id)
+                handleSynced(join.partition, join.request, from: context.id)
             } else {
                 _ = context.send(
-                    HorizonSyncedMessage(partition), join.request, to: join.coordinator)
+                    HorizonSyncedMessage(join.partition), join.request, to: join.coordinator)
             }
         }
     }
@@ -48,7 +57,7 @@ extension TombstoneGC {
                 scannedKeys += replica.store.keys(in: partition)
                 agreedRounds[partition] = nil
                 complete(round, partition, &context, &replica)
-            } else if round.deadline <= context.now.instant
+            } else if (round.deadline <= context.now.instant && round.unsynced != [context.id])
                 || !round.unsynced.allSatisfy({ context.isReachable($0) })
             {
                 abandon(partition, &context)

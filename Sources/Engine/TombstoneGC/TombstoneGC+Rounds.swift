@@ -76,9 +76,9 @@ extension TombstoneGC {
         {
             ack.digest = replica.joinPurgeRound(for: partition, upTo: message.limit)
             ack.isUnsynced = persistJoin(partition, request, for: peer, context, &replica)
-            joinedRounds[partition] = (
-                message.limit, context.now.instant + context.timeouts.operation
-            )
+            let wait =
+                context.timeouts.operation + (ack.isUnsynced ? checkpointTimeout(context) : .zero)
+            joinedRounds[partition] = (message.limit, context.now.instant + wait)
         }
         _ = context.send(ack, request, to: peer)
     }
@@ -128,7 +128,7 @@ extension TombstoneGC {
         }
         rounds[partition] = nil
         guard !round.unsynced.isEmpty else { return complete(round, partition, &context, &replica) }
-        round.deadline = context.now.instant + context.timeouts.operation * 4
+        round.deadline = context.now.instant + checkpointTimeout(context)
         agreedRounds[partition] = round
     }
 

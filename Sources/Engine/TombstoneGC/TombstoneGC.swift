@@ -41,6 +41,7 @@ struct TombstoneGC {
 
     /// A proposal that this node has joined, and the checkpoint that will record it.
     struct UnsyncedJoin {
+        let partition: Partition
         let request: UInt64
         let coordinator: NodeID
         let sequence: UInt64
@@ -51,7 +52,7 @@ struct TombstoneGC {
     /// The rounds whose digests match, and which wait for checkpoints. They do not count towards
     /// `maxRounds`, so that one checkpoint covers many.
     var agreedRounds: [Partition: Round] = [:]
-    var unsyncedJoins: [Partition: UnsyncedJoin] = [:]
+    var unsyncedJoins: [UnsyncedJoin] = []
     /// The limits of the rounds that this node has joined, and when their results are overdue.
     var joinedRounds: [Partition: (limit: HybridTimestamp, deadline: Instant)] = [:]
     var poll: WatermarkPoll?
