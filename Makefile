@@ -18,6 +18,8 @@ FUZZ_JOBS ?= 1
 # Installation prefix for `make install`.
 PREFIX ?= /usr/local
 
+# Package.swift then treats warnings as errors.
+export GREPVINE_STRICT = 1
 # All targets use the same flags, so that they share build products.
 BUILD_FLAGS = --explicit-target-dependency-import-check error
 # Tests use the optimised build, in which simulations run five times faster. They need

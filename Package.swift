@@ -1,14 +1,19 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-/// Every Swift target: warnings are errors and imports are explicit.
-let common: [SwiftSetting] = [
-    .treatAllWarnings(as: .error),
-    .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("MemberImportVisibility"),
-    .enableUpcomingFeature("InternalImportsByDefault"),
-    .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
-]
+/// Warnings are errors only in the Makefile's builds, so that a newer compiler's warning does not
+/// break a package that depends on this one.
+let warnings: [SwiftSetting] =
+    Context.environment["GREPVINE_STRICT"] == nil ? [] : [.treatAllWarnings(as: .error)]
+
+/// Every Swift target: imports are explicit.
+let common: [SwiftSetting] =
+    warnings + [
+        .enableUpcomingFeature("ExistentialAny"),
+        .enableUpcomingFeature("MemberImportVisibility"),
+        .enableUpcomingFeature("InternalImportsByDefault"),
+        .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
+    ]
 
 /// Targets that touch no C: the compiler also marks every unsafe construct.
 let safe: [SwiftSetting] = common + [.strictMemorySafety()]
