@@ -66,6 +66,9 @@ extension Node {
             indexer.tick(&context, &replica)
             memoryMonitor.check(&context, replica)
             tickRebalancing()
+            clockSync.detectSilentPeers(
+                hasRequests: context.isServingClients || atomicCommands.forwarded.count > 0,
+                &context)
             access.tick(&context)
             context.tickSpans()
             tickJobs()

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import NodeTestSupport
 
 @Suite("Peer health for routing (S4)")
 struct PeerHealthTests {
@@ -38,5 +39,22 @@ struct PeerHealthTests {
         #expect(fast.rank(at: .start) < slow.rank(at: .start))
         for _ in 0..<PeerHealth.failureThreshold { _ = fast.recordTimeout(at: .start) }
         #expect(fast.rank(at: .start) > slow.rank(at: .start))
+    }
+
+    @Test("a node that serves clients avoids a silent peer within a second, until it answers")
+    func silentPeer() {
+        let cluster = ThreeNodeCluster()
+        let node = cluster.nodes[0]
+        func avoidedPeers(after steps: Int, isDelivering: Bool) -> Int {
+            for _ in 0..<steps {
+                node.node.antiEntropy.lastServed = node.now.instant
+                cluster.advance(.milliseconds(100))
+                if isDelivering { _ = cluster.exchange() }
+            }
+            return node.members.count(where: \.isAvoided)
+        }
+        #expect(avoidedPeers(after: 3, isDelivering: true) == 0)
+        #expect(avoidedPeers(after: 8, isDelivering: false) == 2)
+        #expect(avoidedPeers(after: 3, isDelivering: true) == 0)
     }
 }

@@ -6,6 +6,8 @@ import GrepvineTransport
 struct ClockSkewMonitor {
     var nextPoll = Instant.start
     var nextWarning = Instant.start
+    /// Quiet peers are asked early until this time, because clients were active shortly before.
+    private var activeUntil = Instant.start
     /// The most recent unanswered time requests to each peer. Replies are matched by request ID:
     /// pairing a late reply with a newer request would understate the round trip and make a correct
     /// clock look skewed.
@@ -48,6 +50,26 @@ extension ClockSkewMonitor {
     /// detects a connection that is open but delivers nothing.
     func isUnresponsive(_ peer: NodeID, for duration: Duration, now: Instant) -> Bool {
         pending[peer]?.first.map { now - $0.at > duration } ?? false
+    }
+
+    /// Marks the peers that have stopped sending, so that requests avoid them long before gossip
+    /// declares them dead (rule S4). While clients are active, a quiet peer is asked early.
+    mutating func detectSilentPeers(hasRequests: Bool, _ context: inout NodeContext) {
+        let now = context.now.instant
+        if hasRequests { activeUntil = now + .seconds(5) }
+        for index in context.peers.all.indices {
+            let peer = context.peers.all[index].id
+            let limit =
+                context.timeouts.retry / 2 + (context.gossip.member(peer)?.roundTrip ?? .zero)
+            let isQuiet =
+                context.peers.all[index].isConnected
+                && context.timeSinceLastFrame(from: peer) > limit
+            context.peers.all[index].health.isSilent =
+                isQuiet && isUnresponsive(peer, for: limit, now: now)
+            if isQuiet, now < activeUntil, pending[peer]?.isEmpty != false {
+                requestTime(from: peer, &context)
+            }
+        }
     }
 
     mutating func onClock(_ request: UInt64, to peer: NodeID, _ context: inout NodeContext) {

@@ -23,13 +23,19 @@ package struct PeerHealth: Hashable, Sendable {
     private var consecutiveTimeouts = 0
     private var backoff = Self.minBackoff
     private var openUntil: Instant?
+    /// Whether the peer sends nothing at all, not even the reply to a time request. It then gets no
+    /// trial requests.
+    var isSilent = false
 
-    /// Whether the circuit breaker's backoff after repeated timeouts is still running. Until it
-    /// ends, the peer is tried last.
-    package func isAvoided(at now: Instant) -> Bool { openUntil.map { now < $0 } ?? false }
+    /// Whether the peer is tried last, because it is silent or the circuit breaker's backoff is
+    /// still running.
+    package func isAvoided(at now: Instant) -> Bool { isSilent || isBackingOff(at: now) }
 
-    /// Whether the breaker is open or half-open (waiting for a trial request to succeed).
-    package var isBreakerOpen: Bool { openUntil != nil }
+    private func isBackingOff(at now: Instant) -> Bool { openUntil.map { now < $0 } ?? false }
+
+    /// Whether the breaker is open or half-open (waiting for a trial request to succeed). Silence
+    /// opens it too.
+    package var isBreakerOpen: Bool { isSilent || openUntil != nil }
 
     mutating func recordReply(after time: Duration) {
         let previous = (latency ?? time).wholeNanoseconds
@@ -47,7 +53,7 @@ package struct PeerHealth: Hashable, Sendable {
     /// failure detector should probe the peer.
     mutating func recordTimeout(at now: Instant) -> Bool {
         consecutiveTimeouts += 1
-        guard consecutiveTimeouts >= Self.failureThreshold, !isAvoided(at: now) else {
+        guard consecutiveTimeouts >= Self.failureThreshold, !isBackingOff(at: now) else {
             return false
         }
         openUntil = now + backoff
