@@ -17,8 +17,17 @@ struct Mirror {
     var entries: [GrepvineKey: GrepvineChange] = [:]
     var cursor: String?
 
-    /// Applies changes until there is a gap, and then discards the copy.
+    /// Applies changes until some are lost, and then discards the copy.
     mutating func update(from client: GrepvineClient) async throws {
+        do {
+            try await applyChanges(from: client)
+        } catch let failure as GrepvineFailure where failure.code == .badCursor {
+            // The cursor belongs to an earlier cluster: all nodes have restarted without data.
+        }
+        self = Mirror()
+    }
+
+    private mutating func applyChanges(from client: GrepvineClient) async throws {
         if cursor == nil { entries = [:] }
         let start = cursor.map(GrepvineFeedStart.cursor) ?? .existing
         let feed = client.changes(
@@ -29,9 +38,7 @@ struct Mirror {
             case .flush(let version): entries = entries.filter { $0.value.version > version }
             case .checkpoint(let checkpoint): cursor = checkpoint.cursor
             case .endOfExisting: print("loaded \(entries.count) keys")
-            case .gap:
-                self = Mirror()
-                return
+            case .gap: return
             }
         }
     }

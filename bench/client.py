@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the p95 latency of the Swift client's direct and proxied QUORUM calls on three nodes.
+"""Compares the p95 latency of the Swift client's direct and proxied calls with default settings.
 
 It measures on loopback, where a single node is a second baseline, and with 1 ms of delay each way
 on every link, including the client's. The nodes share one core and the client runs on another.
@@ -25,8 +25,8 @@ import harness  # noqa: E402
 
 KEYS = 100_000
 DELAY = 0.001
-# The fraction by which the direct p95 must be below the proxied one.
-PROXY_GOALS = {"loopback": 0.15, "delayed": 0.40}
+# The fraction by which the direct p95 must be below the proxied one, for one call and for more.
+PROXY_GOALS = {"loopback": (0.15, 0.25), "delayed": (0.40, 0.40)}
 # The multiple of a single node's p95 below which the direct p95 must stay.
 SINGLE_NODE_GOALS = {"get": 2, "set": 3}
 CORES = sorted(os.sched_getaffinity(0))
@@ -38,7 +38,7 @@ class Cluster:
     def __init__(self, stack, binary, size, host):
         ports = harness.free_ports(3 * size)
         self.binary, self.seeds = binary, ",".join(f"{host}:{port}" for port in ports[::3])
-        flags = ["--max-memory", "1g"]
+        flags = []
         if host != "127.0.0.1":
             flags += ["--listen", "0.0.0.0", "--advertise", host, "--insecure"]
         flags += ["--seeds", self.seeds, "--expect", str(size)] if size > 1 else ["--replicas", "1"]
@@ -56,7 +56,7 @@ class Cluster:
     def bench(self, test, mode, calls, *flags, seconds=1, binary=None):
         """Returns the result of one round, which loads the keys first unless `flags` forbid it."""
         code, output = harness.run(
-            binary or self.binary, "bench", "--server", self.seeds, "--consistency", "quorum",
+            binary or self.binary, "bench", "--server", self.seeds,
             "--keys", KEYS, "--keep-keys", "--test", test, "--mode", mode, "--clients", calls,
             "--rounds", 1, "--seconds", seconds, "--json", *flags, timeout=120)
         if code:
@@ -64,7 +64,7 @@ class Cluster:
         return json.loads(output)[0]
 
 
-def start(stack, link, binaries):
+def start(stack, link, binaries, size):
     """Returns the cluster and the routing mode of each case, by build and column."""
     host = "127.0.0.1"
     if link == "delayed":
@@ -74,7 +74,7 @@ def start(stack, link, binaries):
         host = delayed_link.MIRROR
     cases = {}
     for build, binary in binaries.items():
-        cluster = Cluster(stack, binary, 3, host)
+        cluster = Cluster(stack, binary, size, host)
         cases |= {(build, mode): (cluster, mode) for mode in ("proxy", "direct")}
         if link == "loopback" and build == "new":
             cases[build, "single"] = Cluster(stack, binary, 1, host), "direct"
@@ -94,7 +94,7 @@ def measure(cases, test, options):
             for calls, row in samples.items()}
 
 
-def columns(link, test, p95):
+def columns(link, test, calls, p95):
     """Returns the cells of a row after its name, and whether each of its goals is met."""
     def compared(build):
         proxy, direct = p95[build, "proxy"], p95[build, "direct"]
@@ -104,7 +104,7 @@ def columns(link, test, p95):
         verdicts.append(is_met)
         return f"{goal} {'met' if is_met else 'MISSED'}"
 
-    verdicts, direct, goal = [], p95["new", "direct"], PROXY_GOALS[link]
+    verdicts, direct, goal = [], p95["new", "direct"], PROXY_GOALS[link][calls > 1]
     cells = compared("new") + [verdict(f"{-goal:.0%}", direct <= p95["new", "proxy"] * (1 - goal))]
     if single := p95.get(("new", "single")):
         limit = SINGLE_NODE_GOALS[test]
@@ -134,6 +134,7 @@ def enter_network_namespace():
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--old", help="a previous grepvine binary")
+    parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--calls", type=int, nargs="+", default=[1, 4, 16, 50, 200])
     parser.add_argument("--tests", nargs="+", choices=["get", "set"], default=["get", "set"])
@@ -143,7 +144,8 @@ def main():
     binaries = {"new": harness.BINARY}
     if options.old:
         binaries["old"] = os.path.abspath(options.old)
-    print(f"p95 in µs at QUORUM, {KEYS:,} keys of 64 bytes, medians of {options.rounds} × 1 s")
+    print(f"p95 in µs on {options.nodes} nodes, {KEYS:,} keys of 64 bytes,"
+          f" medians of {options.rounds} × 1 s")
     print_row("link", "test", "calls", "proxy", "direct", "change", "goal", "1 node", "ratio",
               "goal", *(["old proxy", "old direct", "change"] if options.old else []))
     verdicts = []
@@ -151,10 +153,10 @@ def main():
         os.chdir(directory)
         for link in options.links:
             with contextlib.ExitStack() as stack:
-                cases = start(stack, link, binaries)
+                cases = start(stack, link, binaries, options.nodes)
                 for test in options.tests:
                     for calls, p95 in measure(cases, test, options).items():
-                        cells, met = columns(link, test, p95)
+                        cells, met = columns(link, test, calls, p95)
                         print_row(link, test, calls, *cells)
                         verdicts += met
     print(f"{sum(verdicts)} of {len(verdicts)} goals met")

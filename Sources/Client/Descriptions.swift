@@ -40,7 +40,7 @@ extension GrepvineExpiration: CustomStringConvertible {
         case .never: "never"
         case .keep: "keep"
         case .at(let time): "at \(time)"
-        case .after(let time): "after \(time)"
+        case .after(let time): "after \(time.clamped)"
         }
     }
 }
@@ -51,7 +51,7 @@ extension GrepvineTimeToLive: CustomStringConvertible {
         switch self {
         case .absent: "absent"
         case .unlimited: "unlimited"
-        case .remaining(let time): "\(time)"
+        case .remaining(let time): "\(time.clamped)"
         }
     }
 }

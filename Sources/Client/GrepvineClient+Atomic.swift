@@ -29,7 +29,7 @@ extension Client {
             guard Self.counterLifetimes.contains(ttl) else {
                 throw Failure(
                     .badRequest,
-                    "the time to live is \(ttl), it must be from 1 millisecond to 100 years;"
+                    "the time to live is \(ttl.clamped), it must be from 1 millisecond to 100 years;"
                         + " nothing was sent")
             }
             command = .increment(
@@ -55,24 +55,33 @@ extension Client {
     /// lease is also released after cancellation and after an attempt to acquire it whose outcome
     /// is unknown. If the cluster is unreachable at that point, the lease expires instead.
     ///
+    /// Cancellation is passed on to `body`. The lease is renewed until `body` has ended, and its
+    /// result is returned. <doc:Leases> has the details.
+    ///
     /// A paused holder can lose the lease before it notices. Pass the fencing `token` to every
     /// system that `body` writes to, so that the system can reject writes with an older token.
     ///
     /// - Parameters:
     ///   - name: The key that stores the lease.
     ///   - ttl: How long the lease lasts without renewal, for example after its holder crashes.
+    ///     Must be positive.
     ///   - acquireTimeout: How long to wait while another client holds the lease.
     ///   - body: The work to do while holding the lease.
     /// - Returns: The result of `body`.
     /// - Throws: The error thrown by `body`, `CancellationError`, or a `GrepvineFailure`:
-    ///   `conflict` if the lease was not acquired in time or was lost, or the failure of a request
-    ///   to acquire or renew it.
+    ///   `conflict` if the lease was not acquired in time or was lost, `badRequest` if the key
+    ///   holds a value without an expiry, or the failure of a request to acquire or renew it.
     public func withLease<Value: Sendable>(
         _ name: some GrepvineKeyConvertible, ttl: Duration = .seconds(30),
         acquireTimeout: Duration = .seconds(60),
         _ body: @escaping @Sendable (GrepvineLease) async throws -> Value
     ) async throws -> Value {
-        let holder = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
+        let ttl = ttl.clamped
+        guard ttl > .zero else {
+            throw Failure(
+                .badRequest, "the time to live is \(ttl), it must be positive; nothing was sent")
+        }
+        let holder = Self.holderPrefix + String(UInt128.random(in: 0 ... .max), radix: 16)
         let (lease, start) = try await observe(.acquireLease) {
             try await acquire(
                 name.grepvineKey, holder, ttl, until: SystemClock.instant() + acquireTimeout)
@@ -99,16 +108,24 @@ extension Client {
         guard SystemClock.instant() < start + Self.usablePart(of: ttl) else {
             throw Failure(.conflict, "acquiring lease \(lease.name) took too long for TTL \(ttl)")
         }
+        // The task is unstructured, because `body` may go on working after a cancellation.
+        let renewer = Task<Value, any Error> {
+            try await keepRenewing(lease.name, with: renewal, ttl, from: start)
+        }
         return try await withThrowingTaskGroup(of: Value.self) { group in
             group.addTask { try await body(lease) }
-            group.addTask {
-                try await self.keepRenewing(lease.name, with: renewal, ttl, from: start)
+            group.addTask { try await renewer.value }
+            defer {
+                renewer.cancel()
+                group.cancelAll()
             }
-            defer { group.cancelAll() }
             guard let value = try await group.next() else { throw Failure.unexpectedResponse }
             return value
         }
     }
+
+    /// The beginning of the value of a lease's key.
+    private static let holderPrefix = "lease:"
 
     private static func usablePart(of ttl: Duration) -> Duration {
         Duration.milliseconds(max(1, ttl.wholeMilliseconds)) * 4 / 5
@@ -135,6 +152,7 @@ extension Client {
     ) async throws -> (GrepvineLease, Instant) {
         let command = AtomicCommand("set", holder, "NX", "PX", "\(max(1, ttl.wholeMilliseconds))")
         var backoff = Duration.milliseconds(10)
+        var refusal: Failure?
         while true {
             try Task.checkCancellation()
             let start = SystemClock.instant()
@@ -147,12 +165,24 @@ extension Client {
                 await release(name, holder)
                 throw failure
             }
-            guard SystemClock.instant() + backoff < deadline else {
-                throw Failure(.conflict, "lease \(name) is held by another client")
+            let failure = if let refusal { refusal } else { await self.refusal(ofLease: name) }
+            guard failure.isRetryable, SystemClock.instant() + backoff < deadline else {
+                throw failure
             }
+            refusal = failure
             try await Task.sleep(for: backoff)
             backoff = min(backoff * 2, .milliseconds(500))
         }
+    }
+
+    /// Explains why a lease was refused. Another value with an expiry may be a Redis client's lock.
+    private func refusal(ofLease name: Key) async -> Failure {
+        guard let entry = try? await get(name, consistency: .quorum),
+            !entry.value.starts(with: Self.holderPrefix.utf8)
+        else { return Failure(.conflict, "lease \(name) is held by another client") }
+        return Failure(
+            entry.expiry == nil ? .badRequest : .conflict,
+            "the key \(name) holds a value that is not a lease; nothing was written")
     }
 
     /// Renews the lease, retrying until `deadline`. Returns when the successful request was sent.

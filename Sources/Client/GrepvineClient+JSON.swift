@@ -56,8 +56,8 @@ extension Client {
 
     /// Encodes a value as JSON and writes it with content type `json`.
     ///
-    /// The configuration's `jsonEncoder` is used. By default it sorts object keys, so equal values
-    /// produce equal bytes. The other parameters are those of
+    /// The configuration's `jsonEncoder` is used. Equal values can have different bytes, for
+    /// example if they contain a `Set`. The other parameters are those of
     /// `set(_:_:contentType:expiration:consistency:retrying:timeout:)`.
     ///
     /// - Returns: A receipt with the version of the write and the number of acknowledgements.
@@ -174,12 +174,24 @@ extension GrepvineDecodedEntry: Sendable where Value: Sendable {}
 extension GrepvineDecodedEntry: Equatable where Value: Equatable {}
 
 extension ClientConfiguration {
-    /// Creates the default JSON encoder, which sorts object keys and encodes dates as numbers. It
-    /// does not escape slashes, so that a grep finds URLs and paths.
+    /// Creates the default JSON encoder, which sorts object keys and does not escape slashes, so
+    /// that a grep finds URLs and paths.
+    ///
+    /// Dates of the years 1 to 9999 are written in ISO 8601, in UTC, with the digits that are
+    /// needed to decode an equal `Date`: `2026-01-02T03:04:05.75Z`. Other dates are an error.
     public static let defaultJSONEncoder: @Sendable () -> JSONEncoder = {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        encoder.dateEncodingStrategy = .custom { try JSONDate($0).encode(to: $1) }
         return encoder
+    }
+
+    /// Creates the default JSON decoder, which reads dates in ISO 8601 with any offset from UTC and
+    /// any number of fractional digits.
+    public static let defaultJSONDecoder: @Sendable () -> JSONDecoder = {
+        let decoder = JSONDecoder()
+        decoder.dateDecodingStrategy = .custom { try JSONDate(from: $0).date }
+        return decoder
     }
 }
 
@@ -187,9 +199,11 @@ extension WallTime {
     /// The current time according to this machine's wall clock.
     public static var now: GrepvineTime { WallTime(Date()) }
 
-    /// Creates a time from a `Date`, rounded to the nearest millisecond.
+    /// Creates a time from a `Date`, rounded to the nearest millisecond. A date out of range
+    /// becomes the earliest or latest time, and NaN the latest.
     public init(_ date: Date) {
-        self.init(milliseconds: Int64((date.timeIntervalSince1970 * 1000).rounded()))
+        let milliseconds = (date.timeIntervalSince1970 * 1000).rounded()
+        self.init(milliseconds: Int64(exactly: milliseconds) ?? (milliseconds < 0 ? .min : .max))
     }
 
     /// This time as a `Date`.

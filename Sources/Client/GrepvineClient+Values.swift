@@ -2,7 +2,7 @@ public import GrepvineDistCore
 import GrepvineTransport
 
 /// Reads, writes, deletes and expiry. A nil consistency level means the configuration's level, or
-/// the node's default if that is nil too. A nil timeout means the configuration's.
+/// the cluster's default if that is nil too. A nil timeout means the configuration's.
 extension Client {
     /// Reads the value of a key, like Redis's `GET`.
     ///
@@ -36,9 +36,12 @@ extension Client {
     /// Reads a key from the cluster, after `cachedEntry` has not answered.
     @inline(__always)
     func fetch(
-        _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?
+        _ key: Key, _ consistency: Consistency?, _ atLeast: Version?, _ timeout: Duration?,
+        failsFast: Bool = false
     ) async throws -> Entry? {
-        let entry = try await perform(try readCall(key, consistency, atLeast, timeout))
+        let read = try readCall(key, consistency, atLeast, timeout)
+        read.call.failsFast = failsFast
+        let entry = try await perform(read)
         return try await reassembled(entry, of: key, consistency, timeout)
     }
 

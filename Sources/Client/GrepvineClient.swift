@@ -35,9 +35,11 @@ public final class GrepvineClient: Sendable {
     /// Creates a client that is not running yet. A call waits for `start()` or `run()`, and fails
     /// with `notRunning` if its timeout passes first.
     public init(_ configuration: GrepvineClientConfiguration) {
-        self.configuration = configuration
+        self.configuration = configuration.clamped
         instruments = ClientInstruments(configuration)
-        nearCache = configuration.nearCache.map(SharedNearCache.init)
+        nearCache = configuration.nearCache.flatMap {
+            $0.validationError == nil ? SharedNearCache($0) : nil
+        }
     }
 
     deinit { lifecycle.stop() }
@@ -155,11 +157,15 @@ extension Client {
 
     /// Sends a request and waits for its reply.
     func reply(
-        to request: Request, from target: PendingCall.Target, timeout: Duration?
+        to request: Request, from target: PendingCall.Target, timeout: Duration?,
+        failsFast: Bool = false
     ) async throws -> PendingCall.Reply {
         try Task.checkCancellation()
         let timeout = timeout ?? configuration.timeout
-        return await awaitReply(to: try await submitOnceStarted(request, to: target, timeout))
+        let call = PendingCall(request, to: target, timeout: timeout, at: SystemClock.instant())
+        call.failsFast = failsFast
+        try await submitOnceStarted(call)
+        return await awaitReply(to: call)
     }
 
     /// Like `submit`, but waits within the timeout for another task to start the client.

@@ -10,7 +10,8 @@ public import GrepvineTransport
 /// The settings of a `GrepvineClient`: seed nodes, routing, consistency levels, timeouts and
 /// limits.
 ///
-/// `GrepvineClient.start()` fails with `badConfiguration` if a setting is out of range.
+/// `GrepvineClient.start()` fails with `badConfiguration` if a setting is out of range. Here and
+/// in calls, a time limit counts as at most a hundred years.
 public struct GrepvineClientConfiguration: Sendable {
     /// The strategy for choosing the node that receives a request.
     public enum Routing: Hashable, Sendable {
@@ -43,10 +44,12 @@ public struct GrepvineClientConfiguration: Sendable {
     /// prefer the owners in this zone, and `localQuorum` counts them. The default, nil, prefers no
     /// zone, and `localQuorum` then counts in the zone of the node that receives the request.
     public var zone: String?
-    /// The consistency level of reads that specify none. The default, nil, uses the node's default.
+    /// The consistency level of reads that specify none. The default, nil, follows the
+    /// cluster's default.
     public var readConsistency: GrepvineConsistency?
-    /// The consistency level of writes that specify none. The default, nil, uses the node's
-    /// default. For keys that the near cache covers, a level below QUORUM is raised to QUORUM.
+    /// The consistency level of writes that specify none. The default, nil, follows the
+    /// cluster's default. For keys that the near cache covers, a level
+    /// below QUORUM is raised to QUORUM.
     public var writeConsistency: GrepvineConsistency?
     /// The time limit for calls that specify none, including topology discovery, connecting and all
     /// retries. Defaults to 5 seconds.
@@ -61,6 +64,9 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The time after which other clients take over a computation of this client if it stops
     /// renewing its lease. Must be from 100 milliseconds to 60 seconds; defaults to 5 seconds.
     public var computeLeaseTTL = Duration.seconds(5)
+    /// Whether `getOrCompute` runs its closure and returns the result when the cluster is
+    /// unreachable, has no quorum or is full. If false, the call throws. Defaults to true.
+    public var computesDuringOutage = true
     /// The time limit for one connection attempt, including the handshake. Must be positive;
     /// defaults to 2 seconds.
     public var connectTimeout = Duration.seconds(2)
@@ -73,7 +79,7 @@ public struct GrepvineClientConfiguration: Sendable {
     public var maxBackoff = Duration.seconds(1)
     /// The maximum number of calls in flight per node, and of calls waiting for the topology.
     /// Further calls fail with `overloaded`, except that calls for several keys wait. Must be at
-    /// least 1; defaults to 1,024.
+    /// least 1, and counts as at most 2³⁰; defaults to 1,024.
     public var maxInFlight = 1024
     /// The maximum size of a request or response in bytes, from 4 KiB to 1 GiB. The default, 17
     /// MiB, fits a 16 MiB value and its key. A near cache needs at least 2 MiB.
@@ -94,10 +100,10 @@ public struct GrepvineClientConfiguration: Sendable {
     package var inProcessNode: (any InProcessNode)?
 
     /// Creates the encoder for `Codable` values, once per value. Replace it to change
-    /// the date or key encoding strategy. The default sorts object keys.
+    /// the date or key encoding strategy. Defaults to `defaultJSONEncoder`.
     public var jsonEncoder = Self.defaultJSONEncoder
-    /// Creates the decoder for `Codable` values, once per value.
-    public var jsonDecoder: @Sendable () -> JSONDecoder = { JSONDecoder() }
+    /// Creates the decoder for `Codable` values, once per value. Defaults to `defaultJSONDecoder`.
+    public var jsonDecoder = Self.defaultJSONDecoder
 
     /// Creates a configuration that discovers the cluster through `seeds` and sends requests
     /// directly to the owners of each key. `cluster` is the expected cluster name, or nil to accept
@@ -116,6 +122,18 @@ public struct GrepvineClientConfiguration: Sendable {
 }
 
 extension ClientConfiguration {
+    /// The configuration with its open-ended settings limited, so that no sum overflows.
+    var clamped: Self {
+        var copy = self
+        let durations: [WritableKeyPath<Self, Duration>] = [
+            \.timeout, \.grepTimeout, \.computeTimeout, \.computeLeaseTTL, \.connectTimeout,
+            \.minBackoff, \.maxBackoff,
+        ]
+        for path in durations { copy[keyPath: path] = self[keyPath: path].clamped }
+        copy.maxInFlight = min(maxInFlight, 1 << 30)
+        return copy
+    }
+
     /// A description of the first invalid setting, or nil if the configuration is valid.
     var validationError: String? {
         if seeds.isEmpty, case .direct = routing {

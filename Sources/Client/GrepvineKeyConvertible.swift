@@ -18,3 +18,9 @@ extension GrepvineKeyConvertible where Self: StringProtocol {
     /// The key made of this string's UTF-8 encoding.
     public var grepvineKey: GrepvineKey { Key(self) }
 }
+
+extension Dictionary where Key == GrepvineKey {
+    /// The value for the key that has the UTF-8 bytes of a string.
+    @_disfavoredOverload
+    public subscript(key: String) -> Value? { self[GrepvineKey(key)] }
+}

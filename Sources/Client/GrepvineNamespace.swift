@@ -40,15 +40,18 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
     }
 
     /// Reads several values concurrently and returns them by ID. Missing ones are omitted.
+    ///
+    /// The result holds each ID as a `GrepvineKey`, because `String` would treat IDs with different
+    /// bytes as equal if they are canonically equivalent. It can be subscripted with a `String`.
     public func get(
         _ ids: some Sequence<String>, consistency: GrepvineConsistency? = nil,
         timeout: Duration? = nil
-    ) async throws -> [String: Value] {
+    ) async throws -> [GrepvineKey: Value] {
         let keys = ids.map { (id: $0, key: key(for: $0)) }
         let found = try await client.get(
             keys.map(\.key), as: Value.self, consistency: consistency, timeout: timeout)
-        var values: [String: Value] = [:]
-        for (id, key) in keys { if let value = found[key] { values[id] = value } }
+        var values: [Key: Value] = [:]
+        for (id, key) in keys { if let value = found[key] { values[Key(id)] = value } }
         return values
     }
 

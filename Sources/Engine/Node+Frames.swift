@@ -32,3 +32,12 @@ extension Node {
         if !isValid { context.metrics.invalidFrames += 1 }
     }
 }
+
+extension Node {
+    /// Counts and logs an invalid frame. The caller closes the connection.
+    package mutating func record(invalidFrame reason: String, from address: String) {
+        context.metrics.invalidFrames += 1
+        context.log(
+            .warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
+    }
+}

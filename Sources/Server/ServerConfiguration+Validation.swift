@@ -142,6 +142,7 @@ extension ServerConfiguration {
             "limits.maxPendingBytes": limits.maxPendingBytes,
             "limits.maxPeerOutputBytes": limits.maxPeerOutputBytes,
             "limits.maxClientOutputBytes": limits.maxClientOutputBytes,
+            "limits.maxTrackingMemory": limits.maxTrackingMemory,
             "limits.maxSearchBytes": limits.maxSearchBytes,
             "ingest.maxBodySize": node.ingest.maxBodySize,
             "ingest.maxIdempotentSize": node.ingest.maxIdempotentSize,
@@ -151,7 +152,9 @@ extension ServerConfiguration {
             "timeouts.operation": timeouts.operation, "timeouts.retry": timeouts.retry,
             "timeouts.grep": timeouts.grep, "timeouts.grepHedge": timeouts.grepHedge,
             "timeouts.idleStream": timeouts.idleStream,
+            "ingest.idempotencyWindow": node.ingest.idempotencyWindow,
         ]
+        try check("node.ingest.rate", node.ingest.rate, 0...1_000_000)
         try check("node.tracing.sampleRatio", node.tracing.sampleRatio, 0...1)
         try check("node.tracing.maxTracesPerSecond", node.tracing.maxTracesPerSecond, 1...1_000_000)
         let range = Duration.milliseconds(1)...(.seconds(365 * 86_400))
@@ -165,8 +168,9 @@ extension ServerConfiguration {
         throws(Failure)
     {
         guard let value, !range.contains(value) else { return }
+        let text = (value as? Duration)?.clamped.description ?? "\(value)"
         throw invalid(
-            "\(name) is \(value), it must be between \(range.lowerBound) and \(range.upperBound)")
+            "\(name) is \(text), it must be between \(range.lowerBound) and \(range.upperBound)")
     }
 
     private func invalid(_ reason: String) -> Failure { Failure(.badConfiguration, reason) }

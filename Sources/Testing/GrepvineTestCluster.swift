@@ -97,7 +97,8 @@ public final class GrepvineTestCluster: Sendable {
         let start = SystemClock.instant()
         while let obstacle = try await obstacle() {
             guard SystemClock.instant() - start < timeout else {
-                throw Failure(.timedOut, "the cluster is not stable after \(timeout): \(obstacle)")
+                throw Failure(
+                    .timedOut, "the cluster is not stable after \(timeout.clamped): \(obstacle)")
             }
             try await Task.sleep(for: .milliseconds(10))
         }

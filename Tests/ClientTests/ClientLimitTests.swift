@@ -70,21 +70,15 @@ struct ClientLimitTests {
         #expect(cluster.nodes[0].requests.all.isEmpty)
     }
 
-    @Test("the client disconnects from a node after repeated timeouts and reconnects later")
+    @Test("the client disconnects from a node that stays silent, and reconnects later")
     func unresponsiveNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        cluster.holdData()
         try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
-            var timeouts = 0
-            while cluster.nodes[0].closed.all.isEmpty {
-                let failure = await thrown {
-                    try await client.get("k", timeout: .milliseconds(20))
-                }
-                #expect(failure?.code == .timedOut)
-                timeouts += 1
-            }
-            #expect(timeouts >= 3)
+            _ = try await client.get("k")
+            cluster.nodes[0].hang()
+            cluster.nodes[0].onHello(.welcome())
+            await cluster.nodes[0].closed.count(1)
             cluster.nodes[0].onRequest { _ in .reply(.entry(nil)) }
             let entry = try await client.get("k")
             #expect(entry == nil)

@@ -82,16 +82,63 @@ struct ComputeTests {
         }
     }
 
-    @Test("cancelling the last caller cancels the computation and releases the lease")
-    func cancellingAll() async throws {
+    @Test("a computation is stored although its callers have left one after another")
+    func callersLeave() async throws {
         try await withClients { first, second in
             let work = Gated("v")
             let call = work.call(first)
             await work.starts.count(1)
             call.cancel()
-            await work.cancellations.count(1)
-            let value = try await second.getOrCompute("k", timeout: .seconds(50)) { [1] }
-            #expect(value == [1])
+            try await until { first.flights.callerCount == 0 }
+            let late = await thrown {
+                try await first.getOrCompute(
+                    "k", as: String.self, timeout: .seconds(1), Gated("w").compute)
+            }
+            #expect(late?.code == .timedOut)
+            work.gate.add(())
+            try await until { try await second.get("k", as: String.self) == "v" }
+        }
+    }
+
+    @Test(
+        "callers share one computation while the cluster is dead or hung", arguments: [false, true])
+    func outage(isHung: Bool) async throws {
+        let (node, hooks) = (try FakeNode(1), RecordingHooks())
+        defer { node.stop() }
+        node.hang()
+        var configuration = ClientConfiguration(seeds: [
+            isHung ? node.address : FakeCluster.deadAddress()
+        ])
+        (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
+        (configuration.computeTimeout, configuration.hooks) = (.seconds(600), hooks.all)
+        try await withClient(configuration) { client in
+            let work = Gated("v")
+            let calls = (0..<20).map { _ in work.call(client) }
+            try await until { client.flights.callerCount == 20 }
+            work.gate.add(())
+            for call in calls { #expect(try await call.value == "v") }
+            #expect(work.starts.all.count == 1)
+        }
+        #expect(hooks.events.all.count { $0.name == "computed-without-cache" } == 1)
+        #expect(hooks.values("uncached_computations_total") == [1])
+    }
+
+    @Test("an outage is an error if the fallback is off, and so are wrong credentials")
+    func noFallback() async throws {
+        let node = try FakeNode(1)
+        defer { node.stop() }
+        node.onHello(.reject(Failure(.unauthenticated, "wrong password")))
+        var strict = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
+        strict.computesDuringOutage = false
+        let cases: [(ClientConfiguration, Failure.Code)] = [
+            (strict, .unreachable), (ClientConfiguration(seeds: [node.address]), .unauthenticated),
+        ]
+        for (configuration, code) in cases {
+            try await withClient(configuration) { client in
+                _ = try? await client.get("k")
+                let failure = await thrown { try await client.getOrCompute("k") { [1] } }
+                #expect(failure?.code == code)
+            }
         }
     }
 

@@ -80,6 +80,7 @@ final class FakeNode: @unchecked Sendable {
     private var greeting = HandshakeBehaviour.welcome()
     /// The lead of the node's wall clock over this machine's; nil if the node sends no timestamps.
     private var clockOffset: Duration?
+    private var pong: PongMessage? = PongMessage(suspects: [])
     private let wakeup: Wakeup
     private let commands: Mailbox<Command>
 
@@ -128,6 +129,16 @@ final class FakeNode: @unchecked Sendable {
     }
 
     func setClock(ahead clockOffset: Duration) { lock.withLock { self.clockOffset = clockOffset } }
+
+    func suspect(_ nodes: FakeNode...) { lock.withLock { pong?.suspects = nodes.map(\.id) } }
+
+    /// Stops answering, like a paused process whose kernel still accepts connections.
+    func hang() {
+        lock.withLock {
+            (pong, greeting) = (nil, .noReply)
+            (script, ownerScript) = ({ _ in .hold }, { _ in .noReply })
+        }
+    }
 
     func onHello(_ greeting: HandshakeBehaviour) { lock.withLock { self.greeting = greeting } }
 
@@ -218,6 +229,10 @@ final class FakeNode: @unchecked Sendable {
         {
             hellos.add(hello)
             return replyToHello(connection)
+        }
+        if FrameKind(rawValue: header.kind) == .ping {
+            guard let pong = lock.withLock({ pong }) else { return }
+            return send(.pong, 0, pong.encoded(), on: connection)
         }
         if FrameKind(rawValue: header.kind) == .missedWrite {
             return MissedWriteMessage(decoding: body).map(missed.add) ?? close(token)

@@ -57,11 +57,11 @@ struct HostileNodeTests {
 
     static let garbage: [(String, [UInt8])] = [
         (
-            "invalid Grepvine RPC frame",
+            "not its RPC port",
             Array("HTTP/1.1 400 Bad Request\r\n\r\n".utf8) + [UInt8](repeating: 0, count: 99)
         ),
-        ("limit", [0xff, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 60)),
-        ("shorter than the", [UInt8](repeating: 0, count: 64)),
+        ("not its RPC port", [0xff, 0xff, 0xff, 0xff] + [UInt8](repeating: 0, count: 60)),
+        ("not its RPC port", [UInt8](repeating: 0, count: 64)),
         (
             "malformed",
             FrameEncoder.encode(

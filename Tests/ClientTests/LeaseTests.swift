@@ -129,4 +129,34 @@ struct LeaseTests {
             #expect(Set(writes.map { Self.arguments($0).last }) == ["1"])
         }
     }
+
+    @Test("a lease is renewed after cancellation until its body returns, and the result is kept")
+    func cancelledHolder() async throws {
+        let react: @Sendable (Step) -> FakeNode.Reaction = { _ in .reply(Self.granted) }
+        try await withNode(react) { client, node in
+            let entered = Journal<Void>()
+            let holder = Task {
+                try await client.withLease("job", ttl: .seconds(30)) { _ in
+                    entered.add(())
+                    await Task { _ = await node.data(2) }.value
+                    return Task.isCancelled
+                }
+            }
+            await entered.count(1)
+            holder.cancel()
+            try #require(await node.data(2).count >= 2)
+            #expect(try await holder.value)
+            #expect(node.data.map(Self.step).suffix(2) == [.renew, .release])
+        }
+    }
+
+    @Test("a key with ordinary data is not reported as another client's lease")
+    func ordinaryKey() async throws {
+        try await withSingleNode { client in
+            try await client.set("job", "data")
+            let failure = await thrown { try await client.withLease("job") { _ in } }
+            #expect(
+                failure?.code == .badRequest && failure?.message.contains("not a lease") == true)
+        }
+    }
 }

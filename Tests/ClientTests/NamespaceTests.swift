@@ -131,4 +131,18 @@ struct NamespaceTests {
             #expect(error?.code == code)
         }
     }
+
+    @Test("a batch keeps apart two IDs that are equal as strings")
+    func equivalentIDs() async throws {
+        try await withSingleNode { client in
+            let (names, ids) = (
+                client.namespace("names", of: String.self), ["caf\u{e9}", "cafe\u{301}"]
+            )
+            try await names.set(ids[0], "first")
+            #expect(try await names.get(ids)[ids[1]] == nil)
+            try await names.set(ids[1], "second")
+            let found = try await names.get(ids)
+            #expect(ids.map { found[$0] } == ["first", "second"])
+        }
+    }
 }

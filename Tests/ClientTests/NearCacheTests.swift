@@ -237,12 +237,9 @@ struct NearCacheTests {
             for seed in cluster.seeds { _ = try await client.settings(of: seed) }
             let topology = cluster.topology(epoch: 1, replicas: 3)
             for node in cluster.nodes {
-                let isPaused = node !== cluster.nodes[2]
-                node.onRequest {
-                    $0.isTopology
-                        ? .reply(.topology(topology)) : isPaused ? .hold : Self.tracking($0)
-                }
+                node.onRequest { $0.isTopology ? .reply(.topology(topology)) : Self.tracking($0) }
             }
+            for node in cluster.nodes[..<2] { node.hang() }
             #expect(try await client.get(cluster.key(ownedBy: 0))?.text == "old")
         }
     }

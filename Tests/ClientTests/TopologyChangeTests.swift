@@ -36,6 +36,23 @@ struct TopologyChangeTests {
         }
     }
 
+    @Test("calls without a level are coordinated by the client at the cluster's current default")
+    func defaultLevels() async throws {
+        try await owners.withOwners { client, cluster in
+            var topology = cluster.topology(epoch: 1, replicas: 3)
+            for (read, write, acks) in [("quorum", "all", 3), ("one", "quorum", 2)] {
+                var draft = TopologyDraft(topology)
+                draft.settings.version += 1
+                draft.settings.values = ["read-consistency": read, "write-consistency": write]
+                topology = draft.build()
+                try await announce(topology, by: cluster.nodes[0], to: client)
+                #expect(try await client.set(key, [1]).acks == acks)
+                #expect(try await client.get(key)?.mayBeStale == (read == "one"))
+            }
+            #expect(owners.coordinatedRequests(cluster).isEmpty)
+        }
+    }
+
     @Test("a write that every owner rejects for its epoch is sent to a node as a new write")
     func rejectedWrite() async throws {
         try await owners.withOwners { client, cluster in

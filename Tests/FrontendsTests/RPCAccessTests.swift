@@ -82,6 +82,11 @@ struct RPCAccessTests {
             throw Failure(.badRequest, "no hits")
         }
         #expect(batch.hits.map(\.key) == ["team/a"])
+        var query = GrepQuery("needle")
+        for (prefix, isRefused) in [("other/", true), ("te", false), ("team/x", false)] {
+            query.keyPrefix = Array(prefix.utf8)
+            #expect(try client.failure(of: .grep(query)) == (isRefused ? .permissionDenied : nil))
+        }
     }
 
     @Test("a handshake without valid credentials is rejected and reveals nothing")

@@ -35,7 +35,7 @@ struct BatchWindow<Output: Sendable>: Sendable {
         stopsAtFailure: Bool
     ) {
         self.client = client
-        self.timeout = timeout ?? client.configuration.timeout
+        self.timeout = timeout?.clamped ?? client.configuration.timeout
         restartsTimeout = timeout == nil
         self.stopsAtFailure = stopsAtFailure
         deadline = start + self.timeout

@@ -20,16 +20,7 @@ extension Computation {
         -> Outcome
     {
         guard !Task.isCancelled else { return Outcome(CancellationError()) }
-        client.instruments?.increment(.computations)
-        let result = OneShot<Result<[UInt8]?, any Error>>()
-        // The task is never awaited, so a closure that ignores cancellation cannot keep the lease.
-        let work = Task { [client, compute] in
-            do {
-                result.set(.success(try await client.within(nil) { try await compute() }))
-            } catch {
-                result.set(.failure(error))
-            }
-        }
+        let (work, result) = self.start()
         let renewal = Task { [self] in try await keepRenewing(from: leasedAt) }
         defer {
             work.cancel()
@@ -49,8 +40,7 @@ extension Computation {
             }
             guard !Task.isCancelled else { return Outcome(CancellationError()) }
             guard SystemClock.instant() < start + timeLimit else {
-                return Outcome(
-                    Failure(.timedOut, "computing \(key) took longer than \(timeLimit)"))
+                return Outcome(timeLimitFailure)
             }
             guard !isOutdated, await !isUnchanged(&state, &fencedAt) else { continue }
             isOutdated = true
@@ -113,7 +103,7 @@ extension Computation {
     private var storedExpiration: Expiration {
         switch policy.expiration {
         case .never, .keep: .never
-        case .after(let ttl): .after(max(.milliseconds(1), ttl + policy.staleWindow))
+        case .after(let ttl): .after(max(.milliseconds(1), ttl.clamped + policy.staleWindow))
         case .at(let time): .at(time + policy.staleWindow)
         }
     }

@@ -49,7 +49,8 @@ extension Computation {
         let sentAt = SystemClock.instant()
         let reply = try await Task { [client, key] in
             try await client.reply(
-                to: request.request, from: .owner(Partition(of: key)), timeout: timeout)
+                to: request.request, from: .owner(Partition(of: key)), timeout: timeout,
+                failsFast: client.configuration.computesDuringOutage)
         }.value
         if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
         let outcome = try request.output(in: try reply.response())

@@ -24,6 +24,11 @@ struct Computation: Sendable {
         var sentAt: Instant
     }
 
+    /// The failure of a request that the closure can do without, as opposed to its own errors.
+    struct Outage: Error {
+        let cause: Failure
+    }
+
     let client: Client
     let key: Key
     let policy: Policy
@@ -44,9 +49,49 @@ struct Computation: Sendable {
     /// Returns the key's value as soon as this or another client has computed it.
     mutating func fill(detach: @escaping FlightTable.Detach) async -> Outcome {
         let outcome: Outcome
-        do { outcome = try await poll(detach) } catch { outcome = Outcome(error) }
+        do {
+            outcome = try await poll(detach)
+        } catch let failure as Failure where client.computes(despite: failure) {
+            outcome = Outcome(Outage(cause: failure))
+        } catch {
+            outcome = Outcome(error)
+        }
         await release()
         return outcome
+    }
+
+    /// Runs `compute` without a lease, and stores nothing.
+    func runUncached(after failure: Failure) async -> Outcome {
+        client.instruments?.increment(.uncachedComputations)
+        log("computed-without-cache", failure)
+        // A full cluster still accepts deletes, so later callers may need a later result.
+        let validAt = failure.code == .overloaded ? SystemClock.instant() : .distantFuture
+        let (work, result) = start()
+        defer { work.cancel() }
+        switch await result.wait(until: SystemClock.instant() + timeLimit)
+            ?? .failure(timeLimitFailure)
+        {
+        case .success(let value): return Outcome(value, validAt: validAt)
+        case .failure(let error): return Outcome(error)
+        }
+    }
+
+    /// Starts `compute`. The task is never awaited, because the closure may ignore cancellation.
+    func start() -> (work: Task<Void, Never>, result: OneShot<Result<[UInt8]?, any Error>>) {
+        client.instruments?.increment(.computations)
+        let result = OneShot<Result<[UInt8]?, any Error>>()
+        let work = Task { [client, compute] in
+            do {
+                result.set(.success(try await client.within(nil) { try await compute() }))
+            } catch {
+                result.set(.failure(error))
+            }
+        }
+        return (work, result)
+    }
+
+    var timeLimitFailure: Failure {
+        Failure(.timedOut, "computing \(key) took longer than \(timeLimit)")
     }
 
     /// Replaces a stale value, unless another client is doing so. If the value stays stale, pauses
@@ -124,6 +169,6 @@ struct Computation: Sendable {
 }
 
 extension Failure {
-    /// Whether a computation repeats the request. A full node is not worth waiting for.
-    var isTransient: Bool { isRetryable && code != .overloaded }
+    /// Whether a computation repeats the request. It waits for no full or unreachable cluster.
+    var isTransient: Bool { isRetryable && code != .overloaded && code != .unreachable }
 }

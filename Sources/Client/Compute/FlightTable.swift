@@ -3,8 +3,8 @@ import GrepvineTransport
 
 /// The running computations of one client, each with the callers that share it (single flight).
 ///
-/// A flight runs in a task of its own, so it does not depend on the caller that started it. It is
-/// cancelled when its last caller has left.
+/// A flight runs in a task of its own, so it does not depend on the caller that started it. It goes
+/// on when its last caller has left, so that later callers get its result.
 final class FlightTable: @unchecked Sendable {
     // Sendable: all mutable state, including that of the flights, is guarded by the lock.
 
@@ -12,6 +12,8 @@ final class FlightTable: @unchecked Sendable {
     struct ID: Hashable {
         let key: Key
         let acceptsNotFound: Bool
+        /// Whether the flight computes without the cluster, and so cannot notice a delete.
+        var isUncached = false
     }
 
     /// The result of a flight.
@@ -36,6 +38,8 @@ final class FlightTable: @unchecked Sendable {
 
     /// The maximum number of keys that are refreshed in the background at a time.
     static let maxRefreshes = 128
+    /// The number of flights beyond which one without callers is cancelled.
+    private static let maxUnattended = 1024
 
     private struct Caller {
         let arrival: Instant
@@ -68,13 +72,14 @@ final class FlightTable: @unchecked Sendable {
 
     /// Joins the open flight or starts one, and returns its result. The caller joins a second
     /// flight at most, because that one begins after the caller's arrival.
-    func result(of id: ID, timeout: Duration, _ work: @escaping Work) async throws -> [UInt8]? {
+    func result(of id: ID, until deadline: Instant, _ work: @escaping Work) async throws -> [UInt8]?
+    {
         let arrival = SystemClock.instant()
         while true {
             try Task.checkCancellation()
             let caller = Caller(arrival: arrival, reply: OneShot())
             let (flight, number) = try join(id, caller, work)
-            guard let reply = await caller.reply.wait(until: arrival + timeout) else {
+            guard let reply = await caller.reply.wait(until: deadline) else {
                 removeCallers(of: flight) { $0[number] = nil }
                 try Task.checkCancellation()
                 throw Failure(.timedOut, "the value of \(id.key) was not computed in time")
@@ -141,23 +146,22 @@ final class FlightTable: @unchecked Sendable {
 
     private func finish(_ flight: UInt64, _ outcome: Outcome) {
         var all: [UInt64: Caller] = [:]
-        removeCallers(of: flight) { swap(&$0, &all) }
+        removeCallers(of: flight, closing: true) { swap(&$0, &all) }
         for caller in all.values {
             caller.reply.set(caller.arrival <= outcome.validAt ? outcome : nil)
         }
     }
 
-    /// Lets `remove` change a flight's callers, and ends the flight if none is left.
+    /// Lets `remove` change a flight's callers, and ends it if none is left or may join.
     private func removeCallers(
         of number: UInt64, closing: Bool = false, _ remove: (inout [UInt64: Caller]) -> Void
     ) {
         let abandoned = lock.withLock { () -> Task<Void, Never>? in
             guard var flight = flights.removeValue(forKey: number) else { return nil }
             remove(&flight.callers)
-            if closing || flight.callers.isEmpty, open[flight.id] == number {
-                open[flight.id] = nil
-            }
-            guard !flight.callers.isEmpty else { return flight.task }
+            let isSurplus = flight.callers.isEmpty && flights.count >= Self.maxUnattended
+            if closing || isSurplus, open[flight.id] == number { open[flight.id] = nil }
+            guard !flight.callers.isEmpty || open[flight.id] == number else { return flight.task }
             flights[number] = flight
             return nil
         }

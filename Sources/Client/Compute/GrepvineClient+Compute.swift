@@ -7,8 +7,8 @@ extension Client {
     ///
     /// Concurrent callers in all processes share one computation, which runs under a lease. If its
     /// process dies, another caller takes over. The result is not stored if the key is written or
-    /// deleted meanwhile. A miss needs a majority of the key's owners. <doc:CachingPatterns> has
-    /// the details.
+    /// deleted meanwhile. If the cluster is unavailable, the callers in this client share a
+    /// computation whose result is not stored. <doc:CachingPatterns> has the details.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
@@ -18,8 +18,8 @@ extension Client {
     ///     call returns it at once, and starts one refresh in the background.
     ///   - timeout: The time limit for the call, including waiting and computing, or nil for the
     ///     configuration's `computeTimeout`.
-    ///   - compute: Produces the value. It runs in a task of its own, which is cancelled when no
-    ///     caller in this client waits for it any more.
+    ///   - compute: Produces the value. It runs in a task of its own, which continues when its
+    ///     callers time out or are cancelled.
     /// - Returns: The stored or computed value.
     /// - Throws: The error thrown by the computation that the call shared, `CancellationError`, or
     ///   a `GrepvineFailure`: `timedOut`, `tooLarge` if the computed value cannot be stored, or the
@@ -118,17 +118,49 @@ extension Client {
         of key: Key, cached: Entry??, _ policy: Computation.Policy, _ timeout: Duration?,
         _ compute: @escaping @Sendable () async throws -> [UInt8]?
     ) async throws -> [UInt8]? {
-        let start = SystemClock.instant()
-        var entry = cached ?? nil
-        if case .none = cached {
-            entry = try await fetch(key, nil, nil, timeout.map { min($0, configuration.timeout) })
-        }
-        if let entry, !isStale(entry, policy) { return hit(entry) }
-        let timeout = timeout ?? configuration.computeTimeout
+        let timeout = timeout?.clamped ?? configuration.computeTimeout
+        let deadline = SystemClock.instant() + timeout
         // A caller with a short timeout must not end a computation that others share.
         let computation = Computation(
             client: self, key: key, policy: policy,
             timeLimit: max(timeout, configuration.computeTimeout), compute: compute)
+        do {
+            let entry = if let cached { cached } else { try await lookUp(key, within: timeout) }
+            return try await value(replacing: entry, by: computation, until: deadline)
+        } catch let outage as Computation.Outage {
+            let id = FlightTable.ID(
+                key: key, acceptsNotFound: policy.notFoundTTL != nil, isUncached: true)
+            return try await flights.result(of: id, until: deadline) { _ in
+                await computation.runUncached(after: outage.cause)
+            }
+        }
+    }
+
+    /// Whether `getOrCompute` runs its closure without the cluster after this failure.
+    func computes(despite failure: Failure) -> Bool {
+        configuration.computesDuringOutage && failure.isRetryable && failure.code != .rateLimited
+    }
+
+    /// Reads a key, and leaves half of the time for computing it in case the read times out.
+    private func lookUp(_ key: Key, within timeout: Duration) async throws -> Entry? {
+        let hasFallback = configuration.computesDuringOutage
+        let limit = min(hasFallback ? timeout / 2 : timeout, configuration.timeout)
+        do {
+            return try await fetch(key, nil, nil, limit, failsFast: hasFallback)
+        } catch let failure as Failure where computes(despite: failure) {
+            // A read is overloaded by too many callers, who would overload their database too.
+            guard failure.code != .overloaded else { throw failure }
+            throw Computation.Outage(cause: failure)
+        }
+    }
+
+    private func value(
+        replacing entry: Entry?, by computation: Computation, until deadline: Instant
+    )
+        async throws -> [UInt8]?
+    {
+        let (key, policy) = (computation.key, computation.policy)
+        if let entry, !isStale(entry, policy) { return hit(entry) }
         if let entry {
             instruments?.increment(.computeStaleHits)
             flights.refresh(key) {
@@ -139,8 +171,7 @@ extension Client {
         }
         instruments?.increment(.computeMisses)
         let id = FlightTable.ID(key: key, acceptsNotFound: policy.notFoundTTL != nil)
-        let remaining = timeout - (SystemClock.instant() - start)
-        return try await flights.result(of: id, timeout: remaining) { detach in
+        return try await flights.result(of: id, until: deadline) { detach in
             var computation = computation
             return await computation.fill(detach: detach)
         }
@@ -159,9 +190,10 @@ extension Computation.Policy {
         func invalid(_ text: String) -> Failure {
             Failure(.badRequest, text + "; nothing was sent")
         }
+        let (stale, notFoundTTL) = (stale.clamped, notFoundTTL?.clamped)
         if expiration == .keep { throw invalid("a computed value has no expiry to keep") }
         if case .after(let ttl) = expiration, ttl <= .zero {
-            throw invalid("the time to live is \(ttl), it must be positive")
+            throw invalid("the time to live is \(ttl.clamped), it must be positive")
         }
         if stale < .zero { throw invalid("staleWhileRevalidate is \(stale), the minimum is 0") }
         if let notFoundTTL, notFoundTTL <= .zero {

@@ -14,7 +14,7 @@ extension ClientEventLoop {
 
     func receive(_ link: NodeLink, _ connection: Connection) {
         switch connection.fill(expecting: Self.readSize) {
-        case .read: (link.consecutiveTimeouts, link.isUnresponsive) = (0, false)
+        case .read: link.health.recordInput()
         case .wouldBlock: return
         case .full: return fail(link, Self.unreachable(link, "input buffer limit exceeded"))
         case .closed:
@@ -39,6 +39,10 @@ extension ClientEventLoop {
         let bytes = unsafe UnsafeRawBufferPointer(connection.input.readable)
         switch unsafe decoder.decode(bytes) {
         case .needMore: return false
+        case .invalid where link.state == .handshaking:
+            let reason = "the reply is not a Grepvine RPC frame, so \(Self.wrongPortAdvice)"
+            fail(link, Self.unreachable(link, reason))
+            return false
         case .invalid(let error):
             fail(link, Self.unreachable(link, "invalid Grepvine RPC frame: \(error)"))
             return false
@@ -76,6 +80,9 @@ extension ClientEventLoop {
             matchResponse(response, to: header.requestID, on: link)
             observe(header.clock)
             refreshIfStale(epoch: header.epoch, at: link.address)
+        case (.ready, .pong):
+            guard let pong = unsafe PongMessage(decoding: body) else { throw .invalid("a pong") }
+            handlePong(pong, header, on: link)
         case (.ready, .writeReply), (.ready, .readReply), (.ready, .writeBatchReply),
             (.ready, .versionBatchReply),
             (.ready, .readBatchReply):
@@ -123,6 +130,8 @@ extension ClientEventLoop {
         link.enforcesEpochs = welcome.protocolVersion >= ProtocolVersion.rebalancing
         link.keepsAllInMemory = welcome.keepsAllInMemory
         updateMemberLinks()
+        // Calls that wait for an unresponsive node may now have an alternative.
+        checkLiveness(at: now)
         let queued = link.queue
         link.queue = []
         for call in queued {

@@ -9,6 +9,8 @@ extension ClientEventLoop {
         linksByToken[link.token] = link
         link.attemptDeadline = now + configuration.connectTimeout
         wake(at: link.attemptDeadline)
+        link.health.recordProbe(at: now)
+        checkLiveness(at: now)
         if let node = configuration.inProcessNode, node.isAt(link.address) {
             return connect(link, inProcess: node)
         }
@@ -102,10 +104,11 @@ extension ClientEventLoop {
             {
                 return fail(link, last)
             }
-            fail(
-                link,
-                Self.unreachable(link, "connection timed out after \(configuration.connectTimeout)")
-            )
+            var reason = "connection timed out after \(configuration.connectTimeout)"
+            if link.state == .handshaking {
+                reason += " in the handshake; the node is hung, or \(Self.wrongPortAdvice)"
+            }
+            fail(link, Self.unreachable(link, reason))
         case .ready: break
         }
     }
@@ -168,9 +171,8 @@ extension ClientEventLoop {
         link.writes.removeAll()
         link.reads.removeAll()
         link.gets.removeAll()
-        link.isUnresponsive = false
-        (link.abandonedOpens, link.openGreps) = ([], [])
-        link.consecutiveTimeouts = 0
+        link.health.recordClose()
+        (link.abandonedOpens, link.openGreps, link.suspects) = ([], [], [])
     }
 
     /// Closes the connections to nodes outside the topology once their calls and greps have ended.
@@ -202,6 +204,8 @@ extension ClientEventLoop {
         let half = full.wholeNanoseconds / 2
         return .nanoseconds(half + Int64.random(in: 0...max(half, 0), using: &random))
     }
+
+    static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"
 
     static func unreachable(_ link: NodeLink, _ reason: String) -> Failure {
         Failure(.unavailable, "\(link.address): \(reason)")

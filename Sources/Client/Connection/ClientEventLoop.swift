@@ -44,6 +44,7 @@ final class ClientEventLoop: @unchecked Sendable {
     /// When to next check for expired call deadlines and connection timers; never after the
     /// earliest.
     @safe @exclusivity(unchecked) private var nextSweep = Instant.distantFuture
+    @safe @exclusivity(unchecked) var nextLivenessCheck = Instant.distantFuture
     var links: [Address: NodeLink] = [:]
     var linksByToken: [UInt64: NodeLink] = [:]
     var lastToken: UInt64 = ClientEventLoop.wakeupToken
@@ -60,6 +61,8 @@ final class ClientEventLoop: @unchecked Sendable {
     var backlog: [PendingCall] = []
 
     @safe @exclusivity(unchecked) var topology: Topology?
+    /// The cluster's default consistency levels, as the topology gives them.
+    @safe @exclusivity(unchecked) var defaultLevels: (read: Consistency?, write: Consistency?)
     /// The link to each member, in the order of the topology's members.
     @safe @exclusivity(unchecked) var memberLinks: [NodeLink] = [] {
         didSet { ownerGroups = PartitionOwnerLinksCache() }
@@ -151,6 +154,7 @@ final class ClientEventLoop: @unchecked Sendable {
             if readiness.token == Self.wakeupToken { drainMailboxes() } else { handle(readiness) }
         }
         if nextSweep <= now { sweep() }
+        if nextLivenessCheck <= now { checkLiveness() }
         if nextHedge <= now { hedgeLateReads() }
         // Flushing may fail a connection, which returns its calls to the backlog.
         repeat {
@@ -162,7 +166,7 @@ final class ClientEventLoop: @unchecked Sendable {
 
     /// Blocks until there is work, and returns the number of events in `poller`.
     private func waitForEvents() throws(SocketError) -> Int {
-        let due = min(nextSweep, nextHedge, completionBatches.nextDeadline)
+        let due = min(min(nextSweep, nextLivenessCheck), nextHedge, completionBatches.nextDeadline)
         let timeout: Duration? = due == .distantFuture ? nil : due - now
         guard completionBatches.defersReplies(at: now),
             linksByToken.values.allSatisfy({ !$0.isTransferring })
@@ -202,17 +206,19 @@ final class ClientEventLoop: @unchecked Sendable {
     /// Makes the event loop check call deadlines and connection timers no later than `time`.
     func wake(at time: Instant) { nextSweep = min(nextSweep, time) }
 
+    /// The calls that wait for the topology, a connection or a coordinator.
+    var waitingCalls: [PendingCall] {
+        topologyWaiters + links.values.flatMap { $0.queue + $0.inFlight.values }
+    }
+
     /// Expires overdue calls and fires link timers. A sweep visits every call, but runs only when
     /// the earliest deadline has passed, so its cost is amortised over a call's lifetime.
     private func sweep() {
         nextSweep = .distantFuture
-        for call in topologyWaiters
-            + Array(links.values).flatMap({ $0.queue + Array($0.inFlight.values) })
-        {
+        for call in waitingCalls {
             if call.deadline <= now { expire(call) } else { wake(at: call.deadline) }
         }
         sweepFanOuts()
-        rerouteSlowCacheMisses()
         if !topologyWaiters.isEmpty { startRefresh(first: nil) }
         closeOutsideLinks()
         for link in links.values.sorted(by: { $0.address < $1.address }) {

@@ -69,8 +69,9 @@ final class NodeLink {
     @safe @exclusivity(unchecked) var keepsAllInMemory = false
     /// Client-coordinated requests with this ID or higher have sent no bytes to this node yet.
     var firstUnsentFanOutID: UInt64 = 0
-    /// True if a client-coordinated request to the node timed out and it has sent nothing since.
-    @safe @exclusivity(unchecked) var isUnresponsive = false
+    @safe @exclusivity(unchecked) var health = LinkHealth()
+    /// The members that the node suspected in its last pong.
+    var suspects: Set<NodeID> = []
     /// The node's estimated tail latency for reads, which sets the delay before hedging (rule R3).
     @safe @exclusivity(unchecked) var tailLatency = TailLatencyEstimator()
     /// The IDs of the requests that open a grep or a feed and whose caller is gone. Each stream is
@@ -80,12 +81,13 @@ final class NodeLink {
     var openGreps: Set<UInt64> = []
     /// The near cache's requests; nil until a tracked read is sent on this connection.
     var tracking: LinkTracking?
-    /// The number of calls that have timed out since the node last sent anything.
-    var consecutiveTimeouts = 0
 
     init(_ address: Address) { self.address = address }
 
     var load: Int { queue.count + inFlight.count + pendingFanOutCount }
+
+    /// Whether the node is not avoided, and its last connection or attempt has not failed.
+    var isPreferred: Bool { failures == 0 && !health.isAvoided }
 
     /// Whether the connection can be closed without affecting a call or a grep.
     var isUnused: Bool {

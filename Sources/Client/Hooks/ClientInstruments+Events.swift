@@ -37,6 +37,10 @@ extension ClientInstruments {
             ])
     }
 
+    func avoiding(_ link: NodeLink) {
+        log(.warning, "node-unresponsive", ["address": "\(link.address)"])
+    }
+
     func adopted(_ topology: Topology) {
         log(
             .info, "topology-changed",

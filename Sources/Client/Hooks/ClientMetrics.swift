@@ -9,6 +9,7 @@ enum ClientCounter: String, CaseIterable, Sendable {
     case feedGaps = "feed_gaps_total"
     case computations = "computations_total"
     case unstoredComputations = "unstored_computations_total"
+    case uncachedComputations = "uncached_computations_total"
     case computeHits = "compute_hits_total"
     case computeStaleHits = "compute_stale_hits_total"
     case computeMisses = "compute_misses_total"

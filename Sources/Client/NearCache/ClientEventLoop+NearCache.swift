@@ -11,8 +11,6 @@ struct LinkTracking {
     var poll = InvalidationPoll()
     /// The key of each tracked read that awaits its response.
     var reads: [UInt64: Key] = [:]
-    /// The arrival of the latest response. A running node answers a poll several times a second.
-    var heardAt = Instant.start
 }
 
 /// Tracked reads and polls for invalidations (design decision 0098).
@@ -33,27 +31,19 @@ extension ClientEventLoop {
 
     /// Records that a call which missed the near cache was sent as `request`, with this ID.
     func recordCacheMiss(of call: PendingCall, sentAs request: Request, _ id: UInt64) {
-        guard let nearCache, case .trackedGet = call.request,
+        guard let nearCache, case .trackedGet(let key, let atLeast) = request,
             case .sent(let link, _, _) = call.stage
         else { return }
-        if case .trackedGet(let key, let atLeast) = request {
-            if link.tracking == nil { link.tracking = LinkTracking() }
-            link.tracking?.reads[id] = key
-            nearCache.withShard(of: key) {
-                $0.beginFill(of: key, atLeast: atLeast, request: id, on: link.token, at: now)
-            }
-        }
-        guard let deadline = rerouteDeadline(of: call, on: link) else { return }
-        wake(at: deadline)
-        for owner in ownerLinks(of: call) where owner.state == .idle && owner.retryAt <= now {
-            connect(owner)
+        if link.tracking == nil { link.tracking = LinkTracking() }
+        link.tracking?.reads[id] = key
+        nearCache.withShard(of: key) {
+            $0.beginFill(of: key, atLeast: atLeast, request: id, on: link.token, at: now)
         }
     }
 
     /// Passes a response to the near cache if it answers a poll or a tracked read.
     func track(_ response: Response, to id: UInt64, on link: NodeLink) {
         guard let nearCache else { return }
-        link.tracking?.heardAt = now
         if link.tracking?.poll.request == id {
             guard let update = link.tracking?.poll.end(response, at: now) else { return }
             nearCache.apply(update, from: link.token)
@@ -73,44 +63,6 @@ extension ClientEventLoop {
         guard link.tracking != nil else { return }
         link.tracking = nil
         nearCache?.disconnect(link.token)
-    }
-
-    /// Sends the misses of an owner that has been silent for `ownerTimeout` to another owner. One
-    /// node coordinates each miss, so a paused node would otherwise hold it until its deadline.
-    func rerouteSlowCacheMisses() {
-        guard nearCache != nil else { return }
-        for link in Array(links.values) {
-            for (id, call) in link.inFlight {
-                guard case .trackedGet = call.request,
-                    let deadline = rerouteDeadline(of: call, on: link)
-                else { continue }
-                guard deadline <= now else {
-                    wake(at: deadline)
-                    continue
-                }
-                let hasOtherOwner = ownerLinks(of: call).contains {
-                    $0 !== link && $0.state == .ready && !$0.isUnresponsive
-                }
-                guard hasOtherOwner else { continue }
-                (link.isUnresponsive, link.inFlight[id], call.stage) = (true, nil, .unrouted)
-                backlog.append(call)
-            }
-        }
-    }
-
-    /// The time at which a miss moves to another owner. A node that still answers keeps it: that
-    /// node may itself be waiting for a paused owner, which must not get the call next.
-    private func rerouteDeadline(of call: PendingCall, on link: NodeLink) -> Instant? {
-        guard call.sendCount < Self.maxSends - 1, routesDirectly else { return nil }
-        let wait = configuration.ownerTimeout
-        return max(
-            call.deadline - call.timeout + wait * call.sendCount,
-            (link.tracking?.heardAt ?? .start) + wait)
-    }
-
-    private func ownerLinks(of call: PendingCall) -> [NodeLink] {
-        guard let topology, let partition = call.partition else { return [] }
-        return topology.ownerIndexes(of: partition).map { memberLinks[Int($0)] }
     }
 
     /// Sends the next poll. It needs no timeout: while it is unanswered, the keys stop being

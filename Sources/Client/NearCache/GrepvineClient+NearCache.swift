@@ -27,13 +27,12 @@ extension Client {
         return .trackedEntry(of: key, atLeast: atLeast)
     }
 
-    /// Returns the level of a write. A key that the near cache covers is written to a quorum unless
-    /// the call says otherwise, so that the QUORUM read of the next miss sees the write.
+    /// Returns the level of a write, or nil for the cluster's default.
     @inline(__always)
     func writeLevel(of key: Key, _ consistency: Consistency?) -> Consistency? {
         if let consistency { return consistency }
         guard let level = configuration.writeConsistency else { return nil }
-        return level != .all && nearCache?.covers(key) == true ? .quorum : level
+        return nearCache?.writeLevel(of: key, default: level) ?? level
     }
 
     /// Reads a key for a session: through the near cache if it covers the key and a quorum is

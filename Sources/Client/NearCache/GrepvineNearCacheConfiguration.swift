@@ -34,7 +34,8 @@ public struct GrepvineNearCacheConfiguration: Hashable, Sendable {
             return "nearCache.maxBytes is \(maxBytes), the minimum is \(64 << 10)"
         }
         if maxStaleness < .milliseconds(500) || maxStaleness > .seconds(3600) {
-            return "nearCache.maxStaleness is \(maxStaleness), it must be between 0.5 and 3600"
+            return
+                "nearCache.maxStaleness is \(maxStaleness.clamped), it must be between 0.5 and 3600"
                 + " seconds"
         }
         return nil

@@ -41,6 +41,12 @@ final class SharedNearCache: Sendable {
         prefixes.isEmpty || prefixes.contains { key.bytes.starts(with: $0) }
     }
 
+    /// Returns the level of a write that names none. A cached key is written to a quorum, so that
+    /// the QUORUM read of the next miss sees the write.
+    func writeLevel(of key: Key, default level: Consistency) -> Consistency {
+        level != .all && covers(key) ? .quorum : level
+    }
+
     /// Returns the result of a read, which is `.some(nil)` for an absent key, or nil for a miss.
     /// It allocates nothing for a `String` or a `GrepvineKey`.
     func lookup<Name: GrepvineKeyConvertible>(_ key: Name, atLeast: Version?) -> Entry?? {

@@ -21,12 +21,26 @@ extension ClientEventLoop {
         if call.isCancelled { return finish(call, .taskCancelled) }
         if call.deadline <= now { return expire(call) }
         if call.sendCount >= Self.maxSends { return finish(call, finalFailure(call)) }
+        applyDefaultLevel(to: call)
+        if call.failsFast, isClusterDown(for: call) { return finish(call, .clusterDown) }
         if needsTopology(call) { return awaitTopology(call) }
         resolveLocalQuorum(of: call)
         if tryFanOut(call) { return }
         if case .connection(let token) = call.target { return route(call, onConnection: token) }
         guard let link = selectLink(for: call) else { return finish(call, finalFailure(call)) }
         enqueue(call, on: link)
+    }
+
+    /// Gives a read or write without a consistency level the cluster's default, so that it takes
+    /// the same route as one that names the level.
+    private func applyDefaultLevel(to call: PendingCall) {
+        switch call.request {
+        case .get(_, nil, _): if let level = defaultLevels.read { call.setLevel(level) }
+        case .set(let key, _, _, _, nil, _), .delete(let key, nil, _), .expire(let key, _, nil):
+            guard let level = defaultLevels.write else { return }
+            call.setLevel(nearCache?.writeLevel(of: key, default: level) ?? level)
+        default: break
+        }
     }
 
     private func route(_ call: PendingCall, onConnection token: UInt64) {
@@ -92,6 +106,8 @@ extension ClientEventLoop {
         call.stage = .sent(
             link, id: lastRequestID, start: connection.bytesSent + UInt64(connection.output.count))
         link.inFlight[lastRequestID] = call
+        link.health.recordCall(at: now)
+        if link.health.silentSince == nil { checkLiveness(at: link.health.nextPing) }
         if call.opensFeed { call.tried.append(link.address) }
         let header = FrameHeader(
             kind: FrameKind.request.rawValue, requestID: lastRequestID, epoch: topology?.epoch ?? 0,
@@ -129,6 +145,11 @@ extension ClientEventLoop {
                 backlog.append(call)
             }
         case .conflict where failure.isDefinite && call.unpinVersion(): backlog.append(call)
+        case .conflict where call.isAutomaticRetry:
+            let cause = "the key was overwritten before enough owners had confirmed this write"
+            finish(
+                call,
+                Failure(.unavailable, cause: cause, outcome: .unknown, version: failure.version))
         default: finish(call, failure)
         }
     }
@@ -155,31 +176,25 @@ extension ClientEventLoop {
         switch call.stage {
         case .sent(let link, _, _):
             failure = Failure(
-                .timedOut, "\(link.address) did not reply within \(call.timeout)",
+                .timedOut, "\(link.address) did not reply within \(call.timeout.clamped)",
                 isDefinite: call.isRead)
-            detach(call)
-            link.consecutiveTimeouts += 1
-            if link.consecutiveTimeouts >= 3 { fail(link, Self.unresponsiveFailure(link)) }
         case .queued(let link):
             let reason = link.lastFailure.map { ": \($0.cause)" } ?? ""
             failure = Failure(
                 .timedOut,
-                "timed out after \(call.timeout), \(link.address) is not connected\(reason)"
+                "timed out after \(call.timeout.clamped), \(link.address) is not connected\(reason)"
             )
         case .fannedOut(let fanOut):
             failure = Failure(
-                .timedOut, "too few owners replied within \(call.timeout)",
+                .timedOut, "too few owners replied within \(call.timeout.clamped)",
                 isDefinite: call.isRead, version: fanOut.write?.version)
         default:
             let reason = call.lastFailure.map { ": \($0.cause)" } ?? ""
             let missing = topology == nil ? ", no topology yet" : ""
-            failure = Failure(.timedOut, "timed out after \(call.timeout)\(missing)\(reason)")
+            failure = Failure(
+                .timedOut, "timed out after \(call.timeout.clamped)\(missing)\(reason)")
         }
         finish(call, call.isRead || failure.isDefinite ? failure : failure.indefinite)
-    }
-
-    private static func unresponsiveFailure(_ link: NodeLink) -> Failure {
-        Failure(.unavailable, "\(link.address) is not responding")
     }
 
     /// Fails a call whose task was cancelled. A write that was already sent may have been applied.
@@ -214,7 +229,7 @@ extension ClientEventLoop {
     }
 
     /// Removes a call from the queue, link or fan-out that holds it. A late reply is then ignored.
-    private func detach(_ call: PendingCall) {
+    func detach(_ call: PendingCall) {
         switch call.stage {
         case .unrouted, .done: return
         case .fannedOut(let fanOut): retire(fanOut)

@@ -8,9 +8,11 @@ extension ClientEventLoop {
     /// How long nodes assign the timestamps of this client's writes after either side has rejected
     /// the other's timestamp for clock skew (rule V3).
     private static let clientTimestampPause = Duration.seconds(1)
+    /// A larger write is sent once, to a node: a copy for each owner could outlast `ownerTimeout`.
+    private static let maxFanOutWriteSize = 256 << 10
 
     /// Sends the call directly to its key's replicas if possible, and returns whether it did. This
-    /// is tried once per call, and only if the call specifies a consistency level.
+    /// is tried once per call.
     func tryFanOut(_ call: PendingCall) -> Bool {
         guard call.mayFanOut, routesDirectly, let partition = call.partition else { return false }
         call.mayFanOut = false
@@ -31,7 +33,7 @@ extension ClientEventLoop {
             case .after(let time):
                 // Nodes measure a TTL from the write's timestamp, so the client's must be close to
                 // cluster time.
-                guard isNearClusterTime(version.clock.wall) else { return false }
+                guard isNearClusterTime(version.clock.wall, for: time) else { return false }
                 expiry = version.clock.wall + time
             }
             let record = Record(
@@ -86,7 +88,7 @@ extension ClientEventLoop {
         var keepsAllInMemory = true
         let isHealthy = links.allSatisfy {
             keepsAllInMemory = keepsAllInMemory && $0.keepsAllInMemory
-            return canAccept(size, $0) && !$0.isUnresponsive
+            return canAccept(size, $0) && !$0.health.isAvoided
         }
         if isHealthy {
             // A node that evicts values or spills them to disk must see reads to know which keys
@@ -100,17 +102,18 @@ extension ClientEventLoop {
         // Unresponsive owners go last, so that only the first reads wait for their timeout.
         let unusable = links.filter { link in !usable.contains { $0 === link } }
         return OwnerContactOrder(
-            usable.filter { !$0.isUnresponsive } + usable.filter(\.isUnresponsive) + unusable)
+            usable.filter { !$0.health.isAvoided } + usable.filter(\.health.isAvoided) + unusable)
     }
 
-    /// Starts a write fan-out, but only if every owner is reachable. Otherwise a node must
+    /// Starts a write fan-out, but only if every owner responds. Otherwise a node must
     /// coordinate, because it keeps retrying the owners that miss the write.
     private func startWrite(
         _ record: Record, _ level: Consistency, _ call: PendingCall, _ owners: OwnerContactOrder
     ) -> Bool {
         let recordSize = record.encodedSize
         let size = FrameHeader.size + WriteMessage.size + recordSize
-        guard size <= configuration.maxFrame, owners.links.allSatisfy({ canAccept(size, $0) })
+        guard size <= min(configuration.maxFrame, Self.maxFanOutWriteSize),
+            owners.links.allSatisfy({ canAccept(size, $0) && !$0.health.isAvoided })
         else {
             connectIdle(owners.links)
             return false
@@ -184,11 +187,12 @@ extension ClientEventLoop {
             trace: fanOut.trace)
     }
 
-    /// Returns whether `time` is within the clock skew tolerance of the cluster time.
-    private func isNearClusterTime(_ time: WallTime) -> Bool {
+    /// Returns whether `time` differs from the cluster time by no more than the clock skew
+    /// tolerance and a twentieth of `ttl`.
+    private func isNearClusterTime(_ time: WallTime, for ttl: Duration) -> Bool {
         guard let clusterTime else { return false }
         return abs((time - clusterTime).wholeMilliseconds)
-            <= VersionClock.tolerance.wholeMilliseconds
+            <= min(VersionClock.tolerance.wholeMilliseconds, ttl.wholeMilliseconds / 20)
     }
 
     /// Advances the client's hybrid logical clock to a timestamp from a node. If the timestamp is

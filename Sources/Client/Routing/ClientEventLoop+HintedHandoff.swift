@@ -8,7 +8,7 @@ extension ClientEventLoop {
     /// known to be unresponsive.
     func awaitRemainingAcks(_ fanOut: FanOutRequest) {
         let isWorthWaiting = (0..<fanOut.sentCount).contains {
-            fanOut.isPending($0) && !fanOut.links[$0].isUnresponsive
+            fanOut.isPending($0) && !fanOut.links[$0].health.isUnresponsive
         }
         guard isWorthWaiting else { return reportMissedWrite(fanOut) }
         fanOut.ownerDeadline = now + configuration.ownerTimeout

@@ -29,22 +29,22 @@ extension ClientEventLoop {
         call.tried.contains(address) ? nil : link(to: address)
     }
 
-    /// Returns the first connected owner, preferring one that is responsive, below `maxInFlight`
-    /// and not leaving. If none is connected, returns the first that is not backing off. Starts
+    /// Returns the first connected owner that is not avoided, preferring one that is below
+    /// `maxInFlight` and not leaving. Otherwise returns one that is not backing off. Starts
     /// connecting to the owners that it skips, for later calls.
     private func owner(of partition: Partition, for call: PendingCall) -> NodeLink? {
         guard let topology else { return nil }
         var slow: NodeLink?
-        var connectable: NodeLink?
+        var connectable: [NodeLink] = []
         // A call that no other node may take waits for the next attempt to connect.
         var backingOff: NodeLink?
         for index in coordinators(among: topology.ownerIndexes(of: partition), for: call) {
             let link = memberLinks[Int(index)]
             if !call.tried.isEmpty, call.tried.contains(link.address) { continue }
-            if link.state == .ready {
+            if link.state == .ready, !link.health.isAvoided {
                 // The link to a slow owner fills up with writes that other owners have already
                 // acknowledged.
-                if !link.isUnresponsive, link.load < configuration.maxInFlight,
+                if link.load < configuration.maxInFlight,
                     link.membership == .staying
                 {
                     return link
@@ -52,18 +52,21 @@ extension ClientEventLoop {
                 slow = slow ?? link
             }
             if link.state == .idle, link.retryAt <= now { connect(link) }
-            if connectable == nil, link.isAvailable(at: now) { connectable = link }
+            if link.isAvailable(at: now) { connectable.append(link) }
             if backingOff == nil, isConfinedToZone(call) { backingOff = link }
         }
-        return slow ?? connectable ?? backingOff
+        return slow ?? connectable.first(where: \.isPreferred) ?? connectable.first {
+            $0.state == .ready
+        } ?? connectable.first ?? backingOff
     }
 
     /// Selects any untried node, since every node can serve every key. Prefers `first` if
     /// connected, then a random connected node, then the first that is not backing off (seeds
-    /// before members), then the one whose backoff ends soonest. Nodes that are leaving or outside
-    /// the topology are used only if no other is available.
+    /// before members), then the one whose backoff ends soonest. Nodes that are avoided, leaving or
+    /// outside the topology are used only if no other is available.
     private func anyNode(for call: PendingCall, first: Address? = nil) -> NodeLink? {
         var untried = candidates(first).filter { !call.tried.contains($0.address) }
+        if untried.contains(where: \.isPreferred) { untried.removeAll(where: \.health.isAvoided) }
         if let preferred = untried.first, preferred.address == first, preferred.state == .ready {
             return preferred
         }
@@ -71,7 +74,17 @@ extension ClientEventLoop {
         if !staying.isEmpty { untried = staying }
         let ready = untried.filter { $0.state == .ready }
         if !ready.isEmpty { return ready.randomElement(using: &random) }
-        return untried.first { $0.isAvailable(at: now) } ?? untried.min { $0.retryAt < $1.retryAt }
+        return untried.first(where: \.isPreferred) ?? untried.first { $0.isAvailable(at: now) }
+            ?? untried.min { $0.retryAt < $1.retryAt }
+    }
+
+    /// The links to all nodes that a call may use.
+    var knownLinks: [NodeLink] {
+        if case .proxy(let address) = configuration.routing {
+            [link(to: address)]
+        } else {
+            candidates(nil)
+        }
     }
 
     /// Returns the links to `first`, the seeds and the members, in that order and without

@@ -119,14 +119,16 @@ extension ClientEventLoop {
         }
     }
 
-    /// Handles replicas that did not reply in time. A read tries one more replica if it can;
-    /// otherwise the call is retried with a node as its coordinator.
+    /// Handles replicas that did not reply in time. A read waits for a large reply, or tries one
+    /// more replica if it can; otherwise the call is retried with a node as its coordinator.
     func handleOwnerTimeout(of fanOut: FanOutRequest) {
-        fanOut.markUnresponsive()
         fanOut.ownerDeadline = now + configuration.ownerTimeout
         fanOut.startedAt = nil
-        guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
-        sendReads([hedge], of: fanOut)
+        if fanOut.isWrite || !fanOut.isReceiving {
+            fanOut.markUnresponsive()
+            guard let hedge = fanOut.read?.hedge() else { return fallBack(fanOut) }
+            sendReads([hedge], of: fanOut)
+        }
         wake(at: min(fanOut.deadline, fanOut.ownerDeadline))
     }
 

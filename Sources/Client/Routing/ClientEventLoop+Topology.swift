@@ -102,6 +102,10 @@ extension ClientEventLoop {
             else { return }
         }
         topology = fetched
+        defaultLevels = (
+            fetched.settings.values["read-consistency"].flatMap { Consistency($0) },
+            fetched.settings.values["write-consistency"].flatMap { Consistency($0) }
+        )
         instruments?.adopted(fetched)
         sharedTopology.withLock { $0 = fetched }
         // Eviction may have been enabled since the handshakes.

@@ -9,7 +9,7 @@ extension ClientEventLoop {
             let topology, case .owner(let partition) = call.target,
             topology.localQuorum(of: partition, in: zone) == nil
         else { return }
-        call.requireQuorum()
+        call.setLevel(.quorum)
     }
 
     /// Whether only an owner in the client's zone may coordinate the call.
@@ -34,7 +34,7 @@ extension ClientEventLoop {
 
 extension Request {
     /// The consistency level that the request names, if any.
-    fileprivate var consistency: Consistency? {
+    var consistency: Consistency? {
         switch self {
         case .get(_, let level, _), .set(_, _, _, _, let level, _), .delete(_, let level, _),
             .expire(_, _, let level):

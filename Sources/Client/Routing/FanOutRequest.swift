@@ -65,6 +65,14 @@ final class FanOutRequest {
 
     func isPending(_ index: Int) -> Bool { pendingMask >> index & 1 == 1 }
 
+    /// Whether every owner that has not replied is in the middle of sending a frame.
+    var isReceiving: Bool {
+        hasPendingReplies
+            && (0..<sentCount).filter(isPending).allSatisfy {
+                !links[$0].health.isUnresponsive && links[$0].connection?.input.isEmpty == false
+            }
+    }
+
     func wantsValue(of index: Int) -> Bool { valueMask >> index & 1 == 1 }
 
     /// Marks a request to the next owner as pending, and returns the link to send it on.
@@ -95,7 +103,9 @@ final class FanOutRequest {
 
     /// Marks the links of all owners that have not replied as unresponsive.
     func markUnresponsive() {
-        for index in 0..<sentCount where isPending(index) { links[index].isUnresponsive = true }
+        for index in 0..<sentCount where isPending(index) {
+            links[index].health.isUnresponsive = true
+        }
     }
 }
 

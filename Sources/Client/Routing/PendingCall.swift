@@ -52,7 +52,7 @@ import Synchronization
     /// applied (rule W4), until that attempt turns out to have had no effect.
     @safe @exclusivity(unchecked) private(set) var request: Request
     /// True if the client, not the application, made the write reuse an earlier attempt's version.
-    private var isAutomaticRetry = false
+    private(set) var isAutomaticRetry = false
     let target: Target
     /// The partition of the target `owner`; nil for other targets.
     let partition: Partition?
@@ -67,6 +67,9 @@ import Synchronization
     private let cancelled = Atomic(false)
     /// The operation that made the call, if the client has hooks. It is set before submission.
     @safe @exclusivity(unchecked) var operation: ObservedOperation?
+    /// Whether the call fails at once during an outage, because its caller has a fallback. It
+    /// is set before submission.
+    @safe @exclusivity(unchecked) var failsFast = false
 
     // Accessed only by the dispatcher thread.
     @safe @exclusivity(unchecked) var stage = Stage.unrouted
@@ -202,14 +205,14 @@ extension PendingCall {
         return true
     }
 
-    /// Changes the consistency level of a read or write to QUORUM.
-    func requireQuorum() {
+    /// Changes the consistency level of a read or write.
+    func setLevel(_ level: Consistency) {
         switch request {
-        case .get(let key, _, let atLeast): request = .get(key, .quorum, atLeast: atLeast)
+        case .get(let key, _, let atLeast): request = .get(key, level, atLeast: atLeast)
         case .set(let key, let value, let type, let expiration, _, let version):
-            request = .set(key, value: value, type, expiration, .quorum, retrying: version)
-        case .delete(let key, _, let version): request = .delete(key, .quorum, retrying: version)
-        case .expire(let key, let expiration, _): request = .expire(key, expiration, .quorum)
+            request = .set(key, value: value, type, expiration, level, retrying: version)
+        case .delete(let key, _, let version): request = .delete(key, level, retrying: version)
+        case .expire(let key, let expiration, _): request = .expire(key, expiration, level)
         default: break
         }
     }

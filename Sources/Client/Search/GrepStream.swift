@@ -171,7 +171,7 @@ private final class GrepExecution {
         switch state {
         case .fetching(let inFlight): call = inFlight
         case .unopened, .ended:
-            try query.checkKeyVersionLimits()
+            try query.checkLimits()
             for seen in query.atLeast { try client.validate(seen.key) }
             call = try await client.submitOnceStarted(
                 .grep(query), to: .anyNode(first: nil), timeout)

@@ -49,6 +49,15 @@ package struct KeyScope: Hashable, Sendable {
 
     package func contains(_ key: [UInt8]) -> Bool { unsafe contains(key.span.bytes) }
 
+    /// Returns whether the scope certainly has no key with this prefix, in any database.
+    package func excludes(prefix: [UInt8]) -> Bool {
+        guard let first = prefix.first, first != UInt8(ascii: "@") else { return false }
+        return entries.allSatisfy { entry in
+            let literal = entry.pattern.glob.prefix { !KeyPattern.special.contains($0) }
+            return zip(literal, prefix).contains { $0 != $1 }
+        }
+    }
+
     /// Returns whether the scope has every key of these databases.
     package func covers(_ databases: DatabaseSet) -> Bool {
         let whole = entries.filter(\.pattern.matchesEverything).map(\.databases)
@@ -62,7 +71,7 @@ package struct KeyPattern: Hashable, Sendable {
     /// The length of the literal prefix if the glob has the usual form, otherwise nil.
     fileprivate let prefixLength: Int?
 
-    private static let special = Array("*?[]\\".utf8)
+    fileprivate static let special = Array("*?[]\\".utf8)
 
     package init(_ glob: [UInt8]) {
         self.glob = glob

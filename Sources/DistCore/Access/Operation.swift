@@ -56,6 +56,10 @@ package enum AccessDenial: Error, Hashable, Sendable {
         switch self {
         case .unauthenticated: Failure(.unauthenticated, message(user: user))
         case .rateLimited: Failure(.rateLimited, message(user: user))
+        case .key(let key):
+            Failure(
+                .permissionDenied, "User \(user) has no permissions to access the '\(Key(key))' key"
+            )
         default: Failure(.permissionDenied, message(user: user))
         }
     }

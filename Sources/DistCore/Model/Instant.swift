@@ -70,6 +70,12 @@ extension Duration {
         self.init(attoseconds: Int128(wholeNanoseconds) &* 1_000_000_000)
     }
 
+    /// The duration, limited to a hundred years in either direction. Adding, printing or sleeping
+    /// for a much longer one can trap.
+    package var clamped: Duration {
+        min(max(self, .seconds(-3_155_760_000)), .seconds(3_155_760_000))
+    }
+
     /// A form of `components` that does not trap if the seconds exceed 64 bits, as a sum's can.
     private var clampedComponents: (seconds: Int64, attoseconds: Int64) {
         min(max(self, .seconds(-Int64.max)), .seconds(Int64.max)).components

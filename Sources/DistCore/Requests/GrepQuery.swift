@@ -153,8 +153,17 @@ extension GrepQuery {
     /// The maximum total length of the keys in `atLeast`: 1 MiB.
     public static let maxKeyVersionBytes = 1 << 20
 
-    /// Throws a `tooLarge` failure if `atLeast` exceeds either of its limits.
-    package func checkKeyVersionLimits() throws(Failure) {
+    /// Throws `badRequest` if a count is negative, and `tooLarge` if `atLeast` exceeds a limit.
+    package func checkLimits() throws(Failure) {
+        let counts: KeyValuePairs<String, Int?> = [
+            "contextBefore": contextBefore, "contextAfter": contextAfter, "limit": limit,
+            "limitPerDocument": limitPerDocument, "maxBytes": maxBytes,
+            "maxReplyBytes": maxReplyBytes,
+        ]
+        for case (let name, let count?) in counts where count < 0 {
+            throw Failure(
+                .badRequest, "\(name) is \(count), the minimum is 0; nothing was searched")
+        }
         guard atLeast.count <= Self.maxKeyVersions else {
             throw Failure(
                 .tooLarge,

@@ -12,7 +12,7 @@ extension GrepCoordinator {
         guard let topology = context.topology else { return }
         var (query, start) = (query, GrepPosition?.none)
         do throws(Failure) {
-            try query.checkKeyVersionLimits()
+            try query.checkLimits()
             try checkSupport(of: query, context)
             try checkConcurrency(query.restriction)
             // Whether a required version is met would reveal the version of a key out of scope.

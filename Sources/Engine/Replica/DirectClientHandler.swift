@@ -1,6 +1,7 @@
 package import GrepvineDistCore
+import GrepvineGossip
 import GrepvineStorage
-import GrepvineTransport
+package import GrepvineTransport
 
 /// Serves replica reads and writes to clients that coordinate their own quorums (design decisions
 /// 0008 and 0053).
@@ -174,6 +175,17 @@ extension NodeContext {
 }
 
 extension Node {
+    /// Answers a client's ping with this node's epoch, time and view of the members.
+    package func appendPong(to output: inout IOBuffer) {
+        let suspects = context.topology?.members.map(\.id).filter {
+            $0 != context.id && context.gossip.member($0)?.liveness != .alive
+        }
+        let header = FrameHeader(
+            kind: FrameKind.pong.rawValue, requestID: 0, epoch: context.epoch,
+            clock: context.clockForClients.rawValue)
+        output.appendFrame(header, body: PongMessage(suspects: suspects ?? []).encoded())
+    }
+
     /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
     /// the message is malformed.
     package mutating func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {

@@ -98,6 +98,13 @@ struct RPCAuthorization {
                 "user \(caller.name) may not read all of the selected keys, so a complete listing"
                     + " is impossible; to select its own keys, use --prefix")
         }
+        if let prefix = request.searchedPrefix,
+            caller.permissions.scope(for: .grep)?.excludes(prefix: prefix) == true
+        {
+            return Failure(
+                .permissionDenied,
+                "user \(caller.name) may not read any key with the prefix '\(Key(prefix))'")
+        }
         guard !node.trusts(timestamp) else { return nil }
         return Failure(
             .badRequest,
@@ -128,6 +135,16 @@ struct RPCAuthorization {
             node.invalidateTrackedKeys(of: caller.session)
         }
         return !hasOpenedStream || scope == caller.permissions.scope(for: .grep)
+    }
+}
+
+extension Request {
+    fileprivate var searchedPrefix: [UInt8]? {
+        switch self {
+        case .grep(let query): query.keyPrefix
+        case .changes(let query): query.grep?.keyPrefix ?? query.prefix
+        default: nil
+        }
     }
 }
 

@@ -198,6 +198,7 @@ package struct RPCSession {
         switch (state, FrameKind(rawValue: header.kind)) {
         case (.handshake, .hello): handleHello(header, body, node: &node, output: &output)
         case (.client, .request): handleRequest(header, body, node: &node, output: &output)
+        case (.client, .ping): node.appendPong(to: &output)
         case (.client, .write), (.client, .read), (.client, .writeBatch), (.client, .versionBatch),
             (.client, .readBatch), (.client, .missedWrite):
             if authorization.caller.isUnrestricted, allowedItems == nil {
@@ -426,15 +427,6 @@ package struct RPCSession {
             epoch: node.context.topology?.epoch ?? 0,
             clock: node.context.clockForClients.rawValue)
         output.appendFrame(header, body: response.encoded())
-    }
-}
-
-extension Node {
-    /// Counts and logs an invalid frame. The caller closes the connection.
-    package mutating func record(invalidFrame reason: String, from address: String) {
-        context.metrics.invalidFrames += 1
-        context.log(
-            .warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
     }
 }
 

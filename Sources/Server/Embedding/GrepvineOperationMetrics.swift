@@ -27,11 +27,11 @@ public struct GrepvineOperationMetrics: Hashable, Sendable {
 
     /// Returns a latency that a fraction of the requests did not exceed.
     ///
-    /// - Parameter quantile: The fraction from 0 to 1, such as 0.99.
+    /// - Parameter quantile: The fraction from 0 to 1, such as 0.99. Other numbers are clamped.
     /// - Returns: The upper bound of a histogram bucket, which is at most twice the exact value
-    ///   between 1 µs and 33 s; nil if no request was timed.
+    ///   between 1 µs and 33 s; nil if no request was timed or `quantile` is NaN.
     public func latency(quantile: Double) -> Duration? {
-        precondition((0...1).contains(quantile), "the quantile \(quantile) is not between 0 and 1")
-        return histogram.count > 0 ? .nanoseconds(histogram.quantile(quantile)) : nil
+        guard histogram.count > 0, !quantile.isNaN else { return nil }
+        return .nanoseconds(histogram.quantile(min(max(quantile, 0), 1)))
     }
 }

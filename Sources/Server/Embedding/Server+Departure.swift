@@ -43,7 +43,7 @@ extension Server {
     private func beginDeparture(timeout: Duration, caller: CheckedContinuation<Void, any Error>?) {
         let limit = min(max(timeout, .zero), .seconds(365 * 86_400))
         departure.add(
-            Departure.Request(timeout: timeout, deadline: now.instant + limit, caller: caller))
+            Departure.Request(timeout: limit, deadline: now.instant + limit, caller: caller))
         guard stopDeadline == nil else { return }
         logEvent(LogEvent(.info, "leave-requested", ["timeout": .duration(limit)]))
         advanceDeparture()

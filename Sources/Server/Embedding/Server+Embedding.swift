@@ -74,7 +74,8 @@ extension Server {
                 throw Failure(.notReady, "the node stopped before it was ready")
             }
             if let timeout, SystemClock.instant() - start >= timeout {
-                throw Failure(.timedOut, "the node is not ready after \(timeout): \(reason)")
+                throw Failure(
+                    .timedOut, "the node is not ready after \(timeout.clamped): \(reason)")
             }
             try await Task.sleep(for: .milliseconds(5))
         }

@@ -18,6 +18,9 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     /// A coordinating client's report to one replica that another replica missed a write; the body
     /// is a `MissedWriteMessage`.
     package static let missedWrite = FrameKind(rawValue: 12)
+    /// A client's empty request for a `pong`, whose body is a `PongMessage`.
+    package static let ping = FrameKind(rawValue: 13)
+    package static let pong = FrameKind(rawValue: 14)
 
     /// A request to store a record on one replica. `writeReply` carries the result.
     package static let write = FrameKind(rawValue: 32)

@@ -1,0 +1,76 @@
+import GrepvineClient
+import GrepvineTransport
+import Testing
+
+@Suite("Avoiding hung and suspected nodes", .timeLimit(.minutes(1)))
+struct LivenessTests {
+    /// Runs `body` with a client of three owners, whose calls do not time out.
+    private func withOwners(_ body: (Client, FakeCluster) async throws -> Void) async throws {
+        let cluster = try FakeCluster(3, replicas: 3)
+        defer { cluster.stop() }
+        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        (configuration.timeout, configuration.connectTimeout) = (.seconds(600), .seconds(600))
+        try await withClient(configuration) { try await body($0, cluster) }
+    }
+
+    @Test("writes avoid a hung node although their callers cancel before any timeout")
+    func cancellingCallers() async throws {
+        try await withOwners { client, cluster in
+            let key = cluster.key(ownedBy: 0)
+            try await client.delete(key)
+            cluster.nodes[0].hang()
+            while cluster.nodes[1...].allSatisfy(\.data.isEmpty) {
+                let call = Task { try await client.delete(key) }
+                try await Task.sleep(for: .milliseconds(20))
+                call.cancel()
+            }
+            let sent = cluster.nodes[0].data.count
+            for _ in 0..<20 { try await client.delete(key) }
+            #expect(cluster.nodes[0].data.count == sent)
+        }
+    }
+
+    @Test("a read moves away from a hung node, and a write that was sent does not (W4)")
+    func sentCalls() async throws {
+        try await withOwners { client, cluster in
+            let key = cluster.key(ownedBy: 0)
+            while try await client.get(key)?.text != "n1" {}
+            let sent = cluster.nodes[0].data.count
+            cluster.nodes[0].onRequest { _ in .hold }
+            let write = Task { try await client.delete(key) }
+            defer { write.cancel() }
+            async let entry = client.get(key)
+            await cluster.nodes[0].data(sent + 2)
+            cluster.nodes[0].hang()
+            let text = try await entry?.text
+            #expect(text == "n2" || text == "n3")
+            #expect(cluster.nodes[1...].flatMap(\.dataRequests).count { !$0.isRead } == 0)
+        }
+    }
+
+    @Test("a new client does not wait for a hung seed")
+    func hungSeed() async throws {
+        try await withOwners { client, cluster in
+            cluster.nodes[0].hang()
+            try await client.delete(cluster.key(ownedBy: 0))
+            #expect(cluster.nodes[0].data.isEmpty)
+        }
+    }
+
+    @Test("a node that answers is avoided for as long as the other members suspect it")
+    func isolatedNode() async throws {
+        try await withOwners { client, cluster in
+            let (nodes, key) = (cluster.nodes, cluster.key(ownedBy: 0))
+            for node in nodes { _ = try await client.settings(of: node.address) }
+            nodes[0].suspect(nodes[1], nodes[2])
+            for node in nodes[1...] { node.suspect(nodes[0]) }
+            while try await client.get(key)?.text != "n2" {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+            for node in nodes { node.suspect() }
+            while try await client.get(key)?.text != "n1" {
+                try await Task.sleep(for: .milliseconds(10))
+            }
+        }
+    }
+}
