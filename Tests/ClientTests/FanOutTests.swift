@@ -259,6 +259,8 @@ struct FanOutTests {
             // An owner that rejects the write as overloaded is reported as well.
             owners[1].onOwnerFrame { _ in .write(.overloaded) }
             owners[2].onOwnerFrame(Self.owner(10, "purple"))
+            // The client coordinates writes again once the unresponsive owner has answered.
+            _ = try await client.settings(of: owners[2].address)
             _ = try await client.set(Self.key, [2], consistency: .quorum)
             let again = await owners[0].missed.count(2)
             #expect(again.last?.owner == owners[1].id)

@@ -20,6 +20,21 @@ extension ClusterTests {
             try #require(tool.code == 0, "\(tool.output)")
         }
 
+        /// Reconnects n3 to n2, and waits until n2 no longer avoids it for its silence.
+        private static func healStaleOwner(_ cluster: ProcessCluster) async throws {
+            try await chaos(cluster, 2, ["heal", "--peer", "n2"])
+            try await expectOldValues(cluster)
+        }
+
+        /// Waits until a plain grep through n2 finds some old values, which only n3 has.
+        private static func expectOldValues(_ cluster: ProcessCluster) async throws {
+            try await eventually("a grep searches the stale owner", within: .seconds(10)) {
+                let plain = try await grep(cluster, 1)
+                let old = plain.lines.count { $0.hasSuffix("old needle") }
+                return plain.code == 0 && (1..<keys.count).contains(old)
+            }
+        }
+
         /// Writes every key through the session and returns the versions written.
         private static func write(
             _ text: String, _ session: Session, _ level: Consistency
@@ -73,7 +88,7 @@ extension ClusterTests {
                     try await Self.write("new", client.session(), .quorum)
                 }
                 // n1 knows which writes n3 missed; n2 does not.
-                try await Self.chaos(cluster, 2, ["heal", "--peer", "n2"])
+                try await Self.healStaleOwner(cluster)
                 let named = try await Self.grep(cluster, 1, atLeast: seen)
                 try #require(named.code == 0 && named.lines == Self.allNew.map { $0[...] })
                 try Self.expectNew(cluster, 1, atLeast: seen)
@@ -87,11 +102,8 @@ extension ClusterTests {
                     query.atLeast = []
                     try #require(try await Self.found(session.grep(query)) == allNew)
                 }
-                // Confirm that n3 was stale throughout: a grep without minimum versions finds old
-                // values.
-                let plain = try await Self.grep(cluster, 1)
-                let old = plain.lines.count { $0.hasSuffix("old needle") }
-                try #require(plain.code == 0 && (1..<Self.keys.count).contains(old))
+                // n3 was stale throughout.
+                try await Self.expectOldValues(cluster)
             }
         }
 
@@ -107,7 +119,7 @@ extension ClusterTests {
                     _ = try await Self.write("new", client.session(), .quorum)
                     for key in Self.keys.dropFirst(10) { try await client.delete(Key(key)) }
                 }
-                try await Self.chaos(cluster, 2, ["heal", "--peer", "n2"])
+                try await Self.healStaleOwner(cluster)
                 let flags = ["--consistency", "quorum", "--server", "\(cluster.plans[1].address)"]
                 let old = try await Grep.tool(["grep", "old needle"] + flags)
                 try #require(old.code == 1, "\(old.output)")
@@ -125,8 +137,7 @@ extension ClusterTests {
                     try #require(try await Self.found(client.grep(query)) == [])
                 }
                 // n3 was stale throughout.
-                let plain = try await Self.grep(cluster, 1)
-                try #require(plain.lines.contains { $0.hasSuffix("old needle") })
+                try await Self.expectOldValues(cluster)
             }
         }
 

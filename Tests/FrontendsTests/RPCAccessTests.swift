@@ -153,7 +153,7 @@ struct RPCAccessTests {
     func everyFrameKindHasARule() throws {
         let node = try SecureTestNode()
         let open: [FrameKind] = [
-            .request, .missedWrite, .read, .write, .readBatch, .versionBatch, .writeBatch,
+            .request, .ping, .missedWrite, .read, .write, .readBatch, .versionBatch, .writeBatch,
         ]
         for kind in (0...255).map(FrameKind.init(rawValue:)) {
             let stranger = TestRPCClient(node.test)
