@@ -29,8 +29,8 @@ extension Client {
             guard Self.counterLifetimes.contains(ttl) else {
                 throw Failure(
                     .badRequest,
-                    "the time to live is \(ttl.clamped), it must be from 1 millisecond to 100 years;"
-                        + " nothing was sent")
+                    "the time to live is \(ttl.clamped), it must be from 1 millisecond to 100"
+                        + " years; nothing was sent")
             }
             command = .increment(
                 by: Array("\(amount)".utf8),

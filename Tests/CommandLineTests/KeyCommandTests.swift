@@ -77,7 +77,7 @@ struct KeyCommandTests {
         #expect(await lock("job", "--", "sh", "-c", RawArgument(script)).code.rawValue == 7)
         // The lease is released when the command exits.
         #expect(await node.run("get", "job").code == .negative)
-        #expect(await node.run("set", "job", "somebody").code == .success)
+        #expect(await node.run("set", "job", "lease:other").code == .success)
         let refused = await lock("--wait", "0s", "job", "--", "true")
         #expect(refused.code == .negative)
         #expect(refused.errors.contains("lease job is held by another client"))

@@ -30,7 +30,7 @@ struct FrontendSeedTests {
     ) -> Bool {
         var options = SimulationOptions()
         (options.plantedBug, options.revision) = (bug, revision)
-        return seeds(20, where: isSuitable).contains { seed in
+        return seeds(100, where: isSuitable).contains { seed in
             Simulation.run(seed: seed, options: options).violations.contains { $0.contains(text) }
         }
     }

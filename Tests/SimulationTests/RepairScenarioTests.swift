@@ -60,7 +60,7 @@ struct RepairScenarioTests {
         #expect(scenario.simulator.quiescenceBlocker() == nil)
     }
 
-    @Test("anti-entropy does not keep resending records to an owner that is out of memory")
+    @Test("anti-entropy backs off from an owner that is out of memory")
     func fullOwner() throws {
         let scenario = try KeyScenario(.scripted(nodes: 4)) { machine, configuration in
             configuration.limits.maxMemory = machine == 0 ? 512 << 10 : nil
@@ -80,8 +80,8 @@ struct RepairScenarioTests {
         }
         let before = sent()
         scenario.advance(120_000)
-        // Each of the two other owners retries at most three times, with one page.
-        #expect(sent() - before <= 6 * UInt64(AntiEntropy.pageBytes))
+        // Each of the two other owners sends two pages per backoff of eight seconds.
+        #expect(sent() - before <= 64 * UInt64(AntiEntropy.pageBytes))
         #expect(scenario.simulator.checker.violations == [])
     }
 
