@@ -19,7 +19,7 @@ FUZZ_JOBS ?= 1
 PREFIX ?= /usr/local
 
 # Package.swift then treats warnings as errors.
-export GREPVINE_STRICT = 1
+export WARNINGS_AS_ERRORS = 1
 # All targets use the same flags, so that they share build products.
 BUILD_FLAGS = --explicit-target-dependency-import-check error
 # Tests use the optimised build, in which simulations run five times faster. They need

@@ -4,7 +4,7 @@ import PackageDescription
 /// Warnings are errors only in the Makefile's builds, so that a newer compiler's warning does not
 /// break a package that depends on this one.
 let warnings: [SwiftSetting] =
-    Context.environment["GREPVINE_STRICT"] == nil ? [] : [.treatAllWarnings(as: .error)]
+    Context.environment["WARNINGS_AS_ERRORS"] == nil ? [] : [.treatAllWarnings(as: .error)]
 
 /// Every Swift target: imports are explicit.
 let common: [SwiftSetting] =
