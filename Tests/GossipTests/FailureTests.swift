@@ -169,4 +169,26 @@ struct FailureTests {
         network.run(for: .seconds(60))
         for index in 0..<5 { #expect(network.eventKinds(about: 5, at: index) == [.left]) }
     }
+
+    @Test("two survivors of five confirm each other's suspicions well before the maximum timeout")
+    func majorityCrashes() {
+        for seed in 0..<200 {
+            var network = TestNetwork(seed: UInt64(seed))
+            network.form(5)
+            network.run(for: .milliseconds(5000 + 37 * seed))
+            for victim in 0..<3 {
+                network.crash(victim)
+                for index in victim + 1..<5 {
+                    network.with(index) {
+                        $0.reportUnreachable(TestNetwork.id(victim), now: $1, into: &$2)
+                    }
+                }
+                network.run(for: .milliseconds(seed % 20))
+            }
+            let time = network.run(until: .seconds(12)) { network in
+                (0..<3).allSatisfy { network.liveness(of: $0, at: 3) == .dead }
+            }
+            #expect(time != nil, "seed \(seed)")
+        }
+    }
 }

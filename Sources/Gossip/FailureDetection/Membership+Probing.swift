@@ -126,6 +126,9 @@ extension Membership {
         update.state.liveness = .suspect
         update.accusers = [id]
         merge(update, at: index, now: now, into: &effects)
+        // Repeat a known accusation too. If several members have failed, they may have received all
+        // its transmissions, and the suspicion would stay unconfirmed until its maximum timeout.
+        disseminate(target, .state)
     }
 
     /// The number of alive members other than this node, each of which could still confirm a
