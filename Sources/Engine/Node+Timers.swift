@@ -69,6 +69,7 @@ extension Node {
             clockSync.detectSilentPeers(
                 hasRequests: context.isServingClients || atomicCommands.forwarded.count > 0,
                 &context)
+            atomicCommands.recoverFromSilentProposers(&context, &replica)
             access.tick(&context)
             context.tickSpans()
             tickJobs()

@@ -123,6 +123,19 @@ struct PaxosBatchTests {
         #expect(cluster.value(of: "k", at: 0) == "42")
     }
 
+    @Test("a command that was forwarded to a silent proposer is applied once within a second")
+    func silentProposer() {
+        _ = cluster.call([["SET", "k", "41"]])
+        cluster.isolated = [1]
+        var reply = cluster.call([["INCR", "k"]]).reply
+        for _ in 0..<9 {
+            cluster.advance(.milliseconds(100))
+            reply += cluster.call([]).reply
+        }
+        #expect(reply == ":42\r\n")
+        #expect(cluster.value(of: "k", at: 2) == "42")
+    }
+
     @Test("the watermark stays below a ballot that is older than the writes before it")
     func watermark() {
         cluster.delayed = (from: 0, to: 2)

@@ -22,6 +22,24 @@ struct PendingOutcomeRecovery {
 }
 
 extension AtomicCommandCoordinator {
+    /// Starts outcome recovery as soon as new commands avoid a silent proposer, because those wait
+    /// behind their connection's earlier commands on the same key.
+    mutating func recoverFromSilentProposers(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let now = context.now.instant
+        guard forwarded.count > 0, nextEarlyRecovery <= now else { return }
+        let silent = context.peers.all.filter(\.health.isSilent).map(\.id)
+        for requestID in silent.flatMap(forwarded.ids(at:)) {
+            guard let pending = forwarded[requestID], pending.recovery == nil,
+                !pending.hadSingleOwner, pending.command.size < CommandQueue.largeRoundSize
+            else { continue }
+            nextEarlyRecovery = now + context.timeouts.operation
+            forwarded[requestID]?.awaitsProposerUntil = now + context.timeouts.retry * 2
+            recoverOutcome(requestID, &context, &replica)
+        }
+    }
+
     /// Starts outcome recovery for a forwarded command, because the proposer is disconnected or
     /// silent.
     mutating func recoverOutcome(
@@ -190,7 +208,9 @@ extension AtomicCommandCoordinator {
     private mutating func finishAsUnknown(
         _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let pending = removeForwarded(requestID) else { return }
+        guard forwarded[requestID]?.awaitsProposerUntil ?? .start <= context.now.instant,
+            let pending = removeForwarded(requestID)
+        else { return }
         let text =
             "\(context.name(of: pending.proposer)), to which the command was forwarded, is not"
             + " responding"

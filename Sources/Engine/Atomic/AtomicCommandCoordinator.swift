@@ -22,6 +22,9 @@ struct AtomicCommandCoordinator {
     /// Maps the request ID of each query in flight that asks replicas whether a forwarded command
     /// was applied to that command's key in `forwarded`.
     var outcomeQueries: [UInt64: UInt64] = [:]
+    /// When commands may next be taken from a silent proposer early. A slow command silences each
+    /// of its proposers, and would otherwise move between them until its deadline.
+    var nextEarlyRecovery = Instant.start
     var orphanChunks = OrphanChunkCollector()
     var pinnedChunks = PinnedCollectionChunks()
     /// The memory in bytes that rounds hold for the local copies with which they have started.

@@ -17,6 +17,8 @@ struct ForwardedCommand {
     /// Progress in asking the replicas whether the command was applied; set once the proposer is
     /// presumed to have failed.
     var recovery: PendingOutcomeRecovery?
+    /// The outcome is not reported as unknown before this time, as the proposer may only be busy.
+    var awaitsProposerUntil = Instant.start
     /// Whether the proposer rejected the command without applying it, so that it can be forwarded
     /// again.
     var wasRejected = false
