@@ -32,17 +32,21 @@ extension Computation {
         try await client.keepRenewing(key, with: command, leaseTTL, from: start)
     }
 
-    /// Releases the lease if this client may hold it. After a failure, the lease expires instead.
+    /// Releases the lease if this client may hold it. After two failures, the lease expires instead.
     mutating func release(leaving result: ComputeCommand.NotFound? = nil) async {
         guard mayHoldLease else { return }
         mayHoldLease = false
         let timeout = min(client.configuration.timeout, leaseTTL)
-        _ = try? await send(.release(holder: holder, result), timeout: timeout)
+        let command = ComputeCommand.release(holder: holder, result)
+        guard (try? await send(command, timeout: timeout)) == nil else { return }
+        // Callers do not wait for the end of an outage, but the lease would delay those after it.
+        Task { [self] in _ = try? await send(command, timeout: leaseTTL, failsFast: false) }
     }
 
     /// Sends a command from an unstructured task. Cancellation must neither prevent a release nor
     /// abandon a request that the release could overtake.
-    func send(_ command: ComputeCommand, timeout: Duration? = nil) async throws
+    func send(_ command: ComputeCommand, timeout: Duration? = nil, failsFast: Bool = true)
+        async throws
         -> (reply: CommandReply, version: Version, sentAt: Instant)
     {
         let request = TypedRequest.outcome(of: AtomicCommand(command), on: key)
@@ -50,7 +54,7 @@ extension Computation {
         let reply = try await Task { [client, key] in
             try await client.reply(
                 to: request.request, from: .owner(Partition(of: key)), timeout: timeout,
-                failsFast: client.configuration.computesDuringOutage)
+                failsFast: failsFast && client.configuration.computesDuringOutage)
         }.value
         if let time = reply.time { client.flights.clockOffset = time - SystemClock.wall() }
         let outcome = try request.output(in: try reply.response())
