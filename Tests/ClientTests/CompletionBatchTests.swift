@@ -94,25 +94,6 @@ struct CompletionBatchTests {
         #expect(try drainIfWoken() == CompletionBatch.maxDeferredCalls)
     }
 
-    @Test("only a large batch defers replies, until it has run or is late")
-    func replies() async throws {
-        var batches = CompletionBatches()
-        let size = CompletionBatch.minCallsToDeferReplies
-        let small = complete((1..<size).map { _ in Self.call() }, in: &batches)
-        #expect(!batches.defersReplies(at: .start))
-        await small?.run()
-        #expect(try drainIfWoken() == nil)
-
-        let large = complete((0..<size).map { _ in Self.call() }, in: &batches)
-        #expect(batches.defersReplies(at: .start))
-        #expect(batches.nextDeadline == deadline)
-        #expect(!batches.defersReplies(at: deadline))
-        await large?.run()
-        #expect(!batches.defersReplies(at: .start))
-        // The event loop must resume reading even if no caller made another call.
-        #expect(try drainIfWoken() == 0)
-    }
-
     @Test("a later batch does not extend the wait of a call")
     func overlapping() async throws {
         var batches = CompletionBatches()
@@ -166,5 +147,26 @@ struct CompletionBatchTests {
         _ = try begin(in: &batches)
         submit(1)
         #expect(try drainIfWoken() == nil)
+    }
+
+    @Test("a completed call waits briefly for the fan-outs that were sent with it, and no others")
+    func delay() {
+        var (table, delay) = (FanOutTable(), CompletionDelay())
+        for size in [1, 3, 1] {
+            for _ in 0..<size {
+                table.append(
+                    FanOutRequest(
+                        table.nextID, Self.call(), Key("k"), [], epoch: 1, ownerDeadline: deadline))
+            }
+            table.closeGroup()
+        }
+        func waits(afterCompleting id: UInt64, at now: Instant) -> Bool {
+            if let fanOut = table[id] { delay.recordCompletion(of: fanOut) }
+            table.remove(id)
+            return delay.mustWait(for: table, at: now)
+        }
+        #expect(waits(afterCompleting: 3, at: .start))
+        #expect(!waits(afterCompleting: 2, at: .start + CompletionDelay.maxDelay))
+        #expect(!waits(afterCompleting: 4, at: .start))
     }
 }

@@ -222,6 +222,7 @@ extension ClientEventLoop {
 
     func flushAll() {
         readRotation = Int(fanOuts.nextID / PartitionOwnerLinks.callsPerRotation)
+        fanOuts.closeGroup()
         // Links that are marked dirty meanwhile are left for the next call.
         let count = dirty.count
         for index in 0..<count {

@@ -35,8 +35,6 @@ final class ClientEventLoop: @unchecked Sendable {
 
     // Accessed only by the dispatcher thread.
     var poller: Poller
-    /// Waits for the wakeup alone, while replies are deferred.
-    private let wakeupPoller: Poller
     var tls: ClientTLS?
     var instruments: ClientInstruments?
     @safe @exclusivity(unchecked) var now = SystemClock.instant()
@@ -57,6 +55,7 @@ final class ClientEventLoop: @unchecked Sendable {
     /// been flushed, so that the callers' threads are woken only once.
     @safe @exclusivity(unchecked) var completed: [PendingCall] = []
     @safe @exclusivity(unchecked) private var completionBatches = CompletionBatches()
+    @safe @exclusivity(unchecked) var completionDelay = CompletionDelay()
     /// The calls to route or reroute before the next poll.
     var backlog: [PendingCall] = []
 
@@ -106,7 +105,6 @@ final class ClientEventLoop: @unchecked Sendable {
         decoder = FrameDecoder(limit: configuration.maxFrame)
         wakeup = try Wakeup()
         poller = try Poller()
-        wakeupPoller = try Poller(capacity: 1)
         submissions = Mailbox(
             capacity: max(1024, 2 * configuration.maxInFlight),
             maxDeferred: CompletionBatch.maxDeferredCalls, wakeup: wakeup)
@@ -115,7 +113,6 @@ final class ClientEventLoop: @unchecked Sendable {
         cancellations = Mailbox(capacity: 1 << 24, wakeup: wakeup)
         resolutions = Mailbox(capacity: 4096, wakeup: wakeup)
         try poller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
-        try wakeupPoller.add(wakeup.descriptor, token: Self.wakeupToken, interest: .read)
     }
 
     var isStopping: Bool { stopping.load(ordering: .acquiring) }
@@ -166,17 +163,20 @@ final class ClientEventLoop: @unchecked Sendable {
 
     /// Blocks until there is work, and returns the number of events in `poller`.
     private func waitForEvents() throws(SocketError) -> Int {
-        let due = min(min(nextSweep, nextLivenessCheck), nextHedge, completionBatches.nextDeadline)
-        let timeout: Duration? = due == .distantFuture ? nil : due - now
-        guard completionBatches.defersReplies(at: now),
-            linksByToken.values.allSatisfy({ !$0.isTransferring })
-        else { return try poller.wait(timeout: timeout) }
-        _ = try wakeupPoller.wait(timeout: timeout)
-        return try poller.wait(timeout: .zero)
+        let due = min(
+            min(nextSweep, nextLivenessCheck, nextHedge), completionDelay.deadline,
+            completionBatches.nextDeadline)
+        return try poller.wait(timeout: due == .distantFuture ? nil : due - now)
     }
 
     private func resumeCompleted() {
         completionBatches.update(at: now)
+        if completed.count < CompletionBatch.maxDeferredCalls,
+            completionDelay.mustWait(for: fanOuts, at: now)
+        {
+            return
+        }
+        completionDelay = CompletionDelay()
         guard let batch = completionBatches.resume(&completed, submissions, at: now) else { return }
         Task.detached { await batch.run() }
     }

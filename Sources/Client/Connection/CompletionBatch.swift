@@ -3,28 +3,23 @@ import GrepvineTransport
 import Synchronization
 
 /// Calls that completed together. Their callers are resumed together, and the calls that they make
-/// next are sent together (design decisions 0094 and 0102).
+/// next are sent together (design decisions 0094 and 0119).
 ///
 /// The first of those calls would otherwise wake the event loop, which can preempt the remaining
 /// callers and send that call alone, at the cost of a system call and a wakeup for every owner.
 final class CompletionBatch: @unchecked Sendable {
     // Sendable: `calls` is guarded by the lock, and the other mutable properties are atomic.
 
-    /// The number of waiting calls that are sent without waiting for more: two full frames. Larger
+    /// The number of waiting calls that are sent without waiting for more: a full frame. Larger
     /// batches would leave the nodes idle while the callers run.
-    static let maxDeferredCalls = 2 * ClientRequestBatcher.maxItems
-    /// The longest time for which a reply or a call waits for `run`.
+    static let maxDeferredCalls = ClientRequestBatcher.maxItems
+    /// The longest time for which a call waits for `run`.
     static let maxDelay = Duration.milliseconds(2)
     /// The time without `run` after which the thread pool counts as blocked. A pool that is only
     /// busy must keep its batches, or the calls that are sent alone would make it busier.
     static let stallTimeout = Duration.milliseconds(50)
 
-    /// The number of calls from which a batch also defers replies. The saving is not worth a
-    /// further system call for fewer.
-    static let minCallsToDeferReplies = 16
-
     fileprivate let createdAt: Instant
-    private let isLarge: Bool
     private let lock = Lock()
     /// Emptied once all are resumed, so that each call is freed by the thread that allocated it.
     private var calls: [PendingCall]
@@ -38,14 +33,10 @@ final class CompletionBatch: @unchecked Sendable {
         self.calls = calls
         self.submissions = submissions
         createdAt = now
-        isLarge = calls.count >= Self.minCallsToDeferReplies
         submissions.deferWakeups()
     }
 
     fileprivate var hasRun: Bool { didRun.load(ordering: .acquiring) }
-
-    /// Whether replies may wait for the end of the deferral, which then wakes the event loop.
-    fileprivate var defersReplies: Bool { isLarge && isDeferring.load(ordering: .acquiring) }
 
     /// Resumes the callers and ends the deferral once the thread pool has started all of them.
     /// This adds no idle time: the yield returns as soon as a thread has nothing earlier to run.
@@ -69,7 +60,7 @@ final class CompletionBatch: @unchecked Sendable {
 
     fileprivate func endDeferral() {
         guard isDeferring.exchange(false, ordering: .acquiringAndReleasing) else { return }
-        submissions.endDeferral(alwaysWaking: isLarge)
+        submissions.endDeferral()
     }
 }
 
@@ -86,15 +77,6 @@ struct CompletionBatches {
     var nextDeadline: Instant {
         waiting.first.map { max($0.createdAt, expeditedAt) + CompletionBatch.maxDelay }
             ?? .distantFuture
-    }
-
-    /// Whether the event loop should leave replies unread until it is woken or `nextDeadline`
-    /// passes. Each reply would otherwise interrupt the callers, only to queue more behind them.
-    func defersReplies(at now: Instant) -> Bool {
-        guard let oldest = waiting.first, now < oldest.createdAt + CompletionBatch.maxDelay else {
-            return false
-        }
-        return waiting.contains { $0.defersReplies }
     }
 
     /// Empties `completed`, and either resumes the callers or returns a batch for a task to run.

@@ -94,12 +94,6 @@ final class NodeLink {
         load == 0 && openGreps.isEmpty && !isDirty && connection?.output.isEmpty != false
     }
 
-    /// Whether a handshake or a frame is partly transferred, and needs the socket to be polled.
-    var isTransferring: Bool {
-        guard state == .ready, let connection else { return true }
-        return !connection.input.isEmpty || connection.needsFlush
-    }
-
     /// Returns whether the link is connected, connecting or allowed to connect at `time`, rather
     /// than backing off.
     func isAvailable(at time: Instant) -> Bool { state != .idle || retryAt <= time }

@@ -210,6 +210,7 @@ extension ClientEventLoop {
     /// Ends a fan-out and ignores its late replies. An acknowledged write keeps waiting for the
     /// remaining owners, to find out which of them missed it.
     func retire(_ fanOut: FanOutRequest) {
+        completionDelay.recordCompletion(of: fanOut)
         if fanOut.isAcknowledged { return awaitRemainingAcks(fanOut) }
         removeFanOut(fanOut)
     }

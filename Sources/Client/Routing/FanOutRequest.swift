@@ -33,6 +33,8 @@ final class FanOutRequest {
     @safe @exclusivity(unchecked) var hedgeAt = Instant.distantFuture
     /// The time after which owners that have not replied are considered unresponsive.
     @safe @exclusivity(unchecked) var ownerDeadline: Instant
+    /// The lowest ID of the fan-outs that were sent together with this one.
+    @safe @exclusivity(unchecked) fileprivate(set) var group: UInt64 = 0
     /// True if a retry may give the write a new version, because no QUORUM read can ever find the
     /// current one.
     var mayUseNewVersion = false
@@ -116,6 +118,8 @@ struct FanOutTable {
     private var head = 0
     /// The ID of the entry at index 0.
     private var firstID: UInt64 = 1
+    /// The group of the fan-outs that have not been sent yet.
+    private var openGroup: UInt64 = 1
 
     var nextID: UInt64 { firstID + UInt64(entries.count) }
 
@@ -127,7 +131,22 @@ struct FanOutTable {
     }
 
     /// Adds a fan-out, whose ID must be `nextID`.
-    mutating func append(_ fanOut: FanOutRequest) { entries.append(fanOut) }
+    mutating func append(_ fanOut: FanOutRequest) {
+        fanOut.group = openGroup
+        entries.append(fanOut)
+    }
+
+    /// Records that the fan-outs added so far have been sent.
+    mutating func closeGroup() { openGroup = nextID }
+
+    /// Whether the caller of any fan-out of a group still waits for replies.
+    func hasPendingCall(in group: UInt64) -> Bool {
+        for case let fanOut? in entries[max(head, Int(group) - Int(firstID))...] {
+            if fanOut.group != group { break }
+            if !fanOut.isAcknowledged { return true }
+        }
+        return false
+    }
 
     mutating func remove(_ id: UInt64) {
         guard id >= firstID else { return }

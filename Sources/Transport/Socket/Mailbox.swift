@@ -42,13 +42,11 @@ package final class Mailbox<Message: Sendable>: @unchecked Sendable {
 
     /// Ends one deferral, and wakes the consumer if messages are pending. It does so even if other
     /// deferrals continue, so that a series of overlapping ones cannot delay a message for ever.
-    ///
-    /// - Parameter alwaysWaking: Whether to wake the consumer even if no message is pending.
     @inlinable
-    package func endDeferral(alwaysWaking: Bool = false) {
+    package func endDeferral() {
         lock.lock()
         deferrals -= 1
-        let wakes = alwaysWaking || !messages.isEmpty
+        let wakes = !messages.isEmpty
         lock.unlock()
         if wakes { wakeup.signal() }
     }
