@@ -185,7 +185,7 @@ struct FailureTests {
                 }
                 network.run(for: .milliseconds(seed % 20))
             }
-            let time = network.run(until: .seconds(12)) { network in
+            let time = network.run(until: .seconds(6)) { network in
                 (0..<3).allSatisfy { network.liveness(of: $0, at: 3) == .dead }
             }
             #expect(time != nil, "seed \(seed)")

@@ -32,7 +32,7 @@ extension Computation {
         try await client.keepRenewing(key, with: command, leaseTTL, from: start)
     }
 
-    /// Releases the lease if this client may hold it. After two failures, the lease expires instead.
+    /// Releases the lease if this client may hold it. After two failures, the lease expires.
     mutating func release(leaving result: ComputeCommand.NotFound? = nil) async {
         guard mayHoldLease else { return }
         mayHoldLease = false

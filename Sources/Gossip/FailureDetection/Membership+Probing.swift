@@ -126,9 +126,20 @@ extension Membership {
         update.state.liveness = .suspect
         update.accusers = [id]
         merge(update, at: index, now: now, into: &effects)
-        // Repeat a known accusation too. If several members have failed, they may have received all
-        // its transmissions, and the suspicion would stay unconfirmed until its maximum timeout.
-        disseminate(target, .state)
+        repeatSuspicions(into: &effects)
+    }
+
+    /// Gossips all suspicions again if there are several, starting with an alive member. The failed
+    /// members may have received every transmission, which would leave a suspicion unconfirmed
+    /// until its maximum timeout.
+    private mutating func repeatSuspicions(into effects: inout [GossipEffect]) {
+        let suspects = table.nonAlive.filter { table.liveness(of: $0) == .suspect }
+        guard suspects.count > 1, let peer = randomPeers(1, where: { $0.liveness == .alive }).first
+        else { return }
+        for suspect in suspects { dissemination.enqueue(suspect, .state) }
+        send(
+            .gossip, to: peer.address, about: peer.id, limit: configuration.maxPacketSize,
+            into: &effects)
     }
 
     /// The number of alive members other than this node, each of which could still confirm a
