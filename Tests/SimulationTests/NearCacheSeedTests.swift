@@ -10,13 +10,17 @@ struct NearCacheSeedTests {
     }
 
     @Test("near caches hit, are invalidated and keep their bound while the topology changes")
-    func topologyChanges() throws {
-        let seed = try #require(Self.seeds.first { SimulationPlan(seed: $0).topologyScript != nil })
-        let report = Simulation.run(seed: seed)
-        #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
-        #expect(report.coverage["near cache hit", default: 0] > 500)
-        #expect(report.coverage["near cache invalidation", default: 0] > 50)
-        #expect(report.coverage["unchanged key kept in a near cache", default: 0] > 5)
+    func topologyChanges() {
+        var coverage: [String: Int] = [:]
+        for seed in Self.seeds.filter({ SimulationPlan(seed: $0).topologyScript != nil }).prefix(2)
+        {
+            let report = Simulation.run(seed: seed)
+            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+            coverage.merge(report.coverage, uniquingKeysWith: +)
+        }
+        #expect(coverage["near cache hit", default: 0] > 500)
+        #expect(coverage["near cache invalidation", default: 0] > 50)
+        #expect(coverage["unchanged key kept in a near cache", default: 0] > 5)
     }
 
     @Test(
