@@ -123,12 +123,13 @@ extension Simulator {
         let lacking = follower.machinesWithoutHistory.union(follower.unprovenMachines)
             .union(reset.map(\.index))
         // A journal covers only the last time that its node has owned a partition, and a last
-        // witness cannot hand a partition over alone.
-        let mayLoseByMove = plan.topologyScript.map { $0.mayReturnPartitions || !lacking.isEmpty }
+        // witness cannot hand a partition over alone. Both can happen if there are several changes.
+        let causes = [plan.topologyScript?.mayReturnPartitions == true, !lacking.isEmpty]
+        let lostByMoves = min(plan.topologyScript?.steps.count ?? 0, causes.count { $0 })
         let isPossible =
             switch gap.reason {
             case .trimmed: plan.journalMemory != nil
-            case .lost: lacking.count + (mayLoseByMove == true ? 1 : 0) >= fewestOwners
+            case .lost: lacking.count + lostByMoves >= fewestOwners
             case .unsearched:
                 connection.isExposedToFaults && (connection.isListing || plan.topologyScript != nil)
             }
