@@ -207,10 +207,17 @@ extension Client {
     }
 
     /// Releases the lease from an unstructured task, which runs even if this one was cancelled.
+    /// A second attempt can use another node if the first one fails.
     private func release(_ name: Key, _ holder: String) async {
+        let command = AtomicCommand("delifeq", holder)
         _ = try? await observe(.releaseLease) {
-            try await Task { try await execute(AtomicCommand("delifeq", holder), on: name, nil) }
-                .value
+            try await Task {
+                do {
+                    return try await execute(command, on: name, nil)
+                } catch let failure as Failure where failure.isTransient {
+                    return try await execute(command, on: name, nil)
+                }
+            }.value
         }
     }
 

@@ -83,6 +83,8 @@ final class FakeNode: @unchecked Sendable {
     private var pong: PongMessage? = PongMessage(suspects: [])
     private let wakeup: Wakeup
     private let commands: Mailbox<Command>
+    /// Whether the node has no cluster at its handshakes, and epoch 1 afterwards.
+    let isForming = Atomic(false)
 
     // Confined to the node's thread.
     private let cluster: String
@@ -232,7 +234,8 @@ final class FakeNode: @unchecked Sendable {
         }
         if FrameKind(rawValue: header.kind) == .ping {
             guard let pong = lock.withLock({ pong }) else { return }
-            return send(.pong, 0, pong.encoded(), on: connection)
+            let epoch: UInt64 = isForming.load(ordering: .relaxed) ? 1 : 0
+            return send(.pong, 0, pong.encoded(), on: connection, epoch: epoch)
         }
         if FrameKind(rawValue: header.kind) == .missedWrite {
             return MissedWriteMessage(decoding: body).map(missed.add) ?? close(token)
@@ -327,7 +330,8 @@ final class FakeNode: @unchecked Sendable {
         case .welcome(let version, let keepsAllInMemory):
             var welcome = HandshakeWelcome(
                 protocolVersion: version, cluster: cluster,
-                clusterID: clusterID, node: id, name: name,
+                clusterID: isForming.load(ordering: .relaxed) ? nil : clusterID, node: id,
+                name: name,
                 epoch: 0)
             welcome.keepsAllInMemory = keepsAllInMemory
             send(.welcome, 0, welcome.encoded(), on: connection)

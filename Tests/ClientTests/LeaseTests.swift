@@ -159,4 +159,16 @@ struct LeaseTests {
                 failure?.code == .badRequest && failure?.message.contains("not a lease") == true)
         }
     }
+
+    @Test("a release that fails is sent once more")
+    func repeatedRelease() async throws {
+        let unknown = Response.failure(Failure(.timedOut, "no majority", isDefinite: false))
+        let react: @Sendable (Step) -> FakeNode.Reaction = {
+            .reply($0 == .release ? unknown : Self.granted)
+        }
+        try await withNode(react) { client, node in
+            try await client.withLease("job") { _ in }
+            #expect(node.data.map(Self.step) == [.acquire, .release, .release])
+        }
+    }
 }

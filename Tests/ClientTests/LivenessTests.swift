@@ -73,4 +73,22 @@ struct LivenessTests {
             }
         }
     }
+
+    @Test("a step of a computation moves away from a hung node")
+    func computationStep() async throws {
+        try await withOwners { client, cluster in
+            let key = cluster.key(ownedBy: 0)
+            while try await client.get(key)?.text != "n1" {}
+            let sent = cluster.nodes[0].data.count
+            for node in cluster.nodes[1...] {
+                node.onRequest { _ in .reply(.atomic(.ok, FakeCluster.version)) }
+            }
+            cluster.nodes[0].onRequest { _ in .hold }
+            async let step = client.execute(AtomicCommand(ComputeCommand.fence), on: key, nil)
+            await cluster.nodes[0].data(sent + 1)
+            cluster.nodes[0].hang()
+            let reply = try await step.reply
+            #expect(reply == .ok)
+        }
+    }
 }

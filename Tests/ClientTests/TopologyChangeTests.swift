@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineTransport
+import Synchronization
 import Testing
 
 /// Tests how the client follows changes of members and owners, against scripted nodes.
@@ -50,6 +51,22 @@ struct TopologyChangeTests {
                 #expect(try await client.get(key)?.mayBeStale == (read == "one"))
             }
             #expect(owners.coordinatedRequests(cluster).isEmpty)
+        }
+    }
+
+    @Test("a cluster that forms again is asked for its topology, although its epoch is not higher")
+    func reformedCluster() async throws {
+        let cluster = try FakeCluster(1)
+        defer { cluster.stop() }
+        let node = cluster.nodes[0]
+        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            try await client.delete(key)
+            node.isForming.store(true, ordering: .relaxed)
+            node.closeConnections()
+            while node.requests.all.count(where: \.isTopology) < 2 {
+                _ = try? await client.delete(key)
+                try await Task.sleep(for: .milliseconds(20))
+            }
         }
     }
 

@@ -168,12 +168,14 @@ extension ClientEventLoop {
                 "\(link.address) belongs to cluster \"\(welcome.cluster)\", this client expects "
                     + "cluster \"\(expected)\"")
         }
+        let isConnected = links.values.contains { $0.state == .ready }
+        if welcome.clusterID == nil, !isConnected { mayHaveReformed = true }
         guard let topology, let id = welcome.clusterID, id != topology.clusterID else {
             return staleNameFailure(reaching: welcome.node, on: link)
         }
         // A re-formed cluster has a new ID. Reject it while any node of the old cluster is
         // connected; otherwise discard the old topology and accept it.
-        guard links.values.contains(where: { $0.state == .ready }) else {
+        guard isConnected else {
             self.topology = nil
             memberLinks = []
             return nil

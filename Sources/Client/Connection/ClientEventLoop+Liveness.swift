@@ -50,10 +50,10 @@ extension ClientEventLoop {
         }
     }
 
-    /// Routes a node's unsent calls and its reads again, if a better node can take them.
+    /// Routes a node's unsent and repeatable calls again, if a better node can take them.
     private func rerouteCalls(from link: NodeLink) {
-        let sent = link.inFlight.sorted { $0.key < $1.key }.map(\.value)
-        for call in link.queue + sent.filter({ $0.isRead && $0.sendCount < Self.maxSends - 1 })
+        let sent = link.inFlight.sorted { $0.key < $1.key }.map(\.value).filter(\.isRepeatable)
+        for call in link.queue + sent.filter({ $0.sendCount < Self.maxSends - 1 })
         where selectLink(for: call)?.isPreferred == true {
             detach(call)
             backlog.append(call)

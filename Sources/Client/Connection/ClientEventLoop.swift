@@ -68,6 +68,8 @@ final class ClientEventLoop: @unchecked Sendable {
     }
     /// The topology request in flight, if any.
     @safe @exclusivity(unchecked) var refreshCall: PendingCall?
+    /// Whether the client has reconnected to a node without a cluster, whose epochs may begin anew.
+    @safe @exclusivity(unchecked) var mayHaveReformed = false
     /// The earliest time at which the topology may be fetched again.
     var refreshNotBefore = Instant.start
     /// Assigns versions to client-coordinated writes. The origin is random, so that it is never

@@ -36,7 +36,7 @@ extension ClientEventLoop {
     /// Returns whether a node's epoch is newer than the client's. A nil epoch counts as newer.
     func isStale(comparedTo epoch: UInt64?) -> Bool {
         guard routesDirectly, let known = topology?.epoch else { return false }
-        return epoch ?? .max > known
+        return epoch ?? .max > (mayHaveReformed ? 0 : known)
     }
 
     /// Starts a refresh, preferably from `address`, if `epoch` is newer than the client's topology
@@ -95,6 +95,7 @@ extension ClientEventLoop {
 
     /// Installs a topology if it is newer, has other addresses or belongs to another cluster.
     private func adopt(_ fetched: Topology) {
+        mayHaveReformed = false
         if let topology, topology.clusterID == fetched.clusterID, topology.epoch >= fetched.epoch {
             // The addresses that members advertise to clients can change within an epoch.
             guard topology.epoch == fetched.epoch,

@@ -183,6 +183,12 @@ extension PendingCall {
 
     var isRead: Bool { request.isRead }
 
+    /// Whether the call may be applied twice. A computation's lease and fence make its steps safe.
+    var isRepeatable: Bool {
+        guard !isRead, case .atomic(_, let command) = request else { return isRead }
+        return ComputeCommand(command.arguments) != nil
+    }
+
     /// Turns a `set` into an idempotent retry of the attempt with this version. Has no effect on
     /// other requests, or on a `set` that is already a retry.
     func pinVersion(_ version: Version) {
