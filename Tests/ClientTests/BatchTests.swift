@@ -82,19 +82,19 @@ struct BatchTests {
 
     @Test(
         "a batch that makes progress outlasts the default timeout, but not its own",
-        arguments: [nil, Duration.seconds(2)])
+        arguments: [nil, Duration.seconds(8)])
     func progress(_ timeout: Duration?) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
         var configuration = ClientConfiguration(seeds: cluster.seeds)
-        (configuration.maxInFlight, configuration.timeout) = (4, .seconds(2))
+        (configuration.maxInFlight, configuration.timeout) = (4, .seconds(8))
         let (node, keys) = (cluster.nodes[0], (0..<110).map { Key("k\($0)") })
         let replies = Task {
             for index in keys.indices {
                 let requests = await node.data(index + 1)
                 // The delay simulates a slow node, so that the batch outlasts its timeout.
-                try await Task.sleep(for: .milliseconds(20))
+                try await Task.sleep(for: .milliseconds(80))
                 node.reply(requests[index], .written(FakeCluster.receipt))
             }
         }
