@@ -68,7 +68,7 @@ final class ClientEventLoop: @unchecked Sendable {
     }
     /// The topology request in flight, if any.
     @safe @exclusivity(unchecked) var refreshCall: PendingCall?
-    /// Whether the client has reconnected to a node without a cluster, whose epochs may begin anew.
+    /// Whether the cluster may have formed again, in which case its epochs restart at 1.
     @safe @exclusivity(unchecked) var mayHaveReformed = false
     /// The earliest time at which the topology may be fetched again.
     var refreshNotBefore = Instant.start
