@@ -123,9 +123,11 @@ extension Simulator {
         let lacking = follower.machinesWithoutHistory.union(follower.unprovenMachines)
             .union(reset.map(\.index))
         // A journal covers only the last time that its node has owned a partition, and a last
-        // witness cannot hand a partition over alone. Both can happen if there are several changes.
+        // witness cannot hand a partition over alone. After an abort, both can happen.
         let causes = [plan.topologyScript?.mayReturnPartitions == true, !lacking.isEmpty]
-        let lostByMoves = min(plan.topologyScript?.steps.count ?? 0, causes.count { $0 })
+        let steps = plan.topologyScript?.steps ?? []
+        let maxCauses = steps.contains { $0.abortPercent != nil } ? 2 : 1
+        let lostByMoves = min(steps.count, maxCauses, causes.count { $0 })
         let isPossible =
             switch gap.reason {
             case .trimmed: plan.journalMemory != nil

@@ -79,9 +79,9 @@ extension Simulator {
         clusterOperator.pausedUntil = end + 3 * Self.second
     }
 
-    private func cutOff(_ machine: SimulatedMachine)
-        -> FaultScheduleState.HealAction
-    {
+    /// Does nothing after the faults have ended, because nothing is healed from then on.
+    private func cutOff(_ machine: SimulatedMachine) -> FaultScheduleState.HealAction {
+        guard areFaultsEnabled else { return block([]) }
         log { "\(machine.name) is cut off" }
         let peers = machines.map(\.index).filter { $0 != machine.index }
         return block(peers.flatMap { [(machine.index, $0), ($0, machine.index)] })
