@@ -97,6 +97,36 @@ struct ReadCoordinatorTests {
         #expect(Self.ackRepair(9, &read, at: 0) == .finish(.value(Self.record(9))))
     }
 
+    /// A read whose repair of version 6 the second owner has rejected as too old.
+    private static func readWithRejectedRepair() -> ReadCoordinator {
+        var read = read(.quorum)
+        _ = read.receive(valueReply(6), from: node(0))
+        _ = read.receive(versionReply(4), from: node(1))
+        let step = read.repairCompleted(version(6), on: node(1), tooOld)
+        #expect(step == .send([request(1, value: true)]))
+        return read
+    }
+
+    private static let tooOld = ReadCoordinator.RepairResult.superseded(
+        .upperBound(version(9).clock))
+
+    @Test("a repair below the purge horizon of an owner with an older value is not an ack (R2)")
+    func repairBelowHorizon() {
+        var read = Self.readWithRejectedRepair()
+        _ = read.receive(Self.valueReply(4), from: node(1))
+        let step = read.repairCompleted(version(6), on: node(1), Self.tooOld)
+        #expect(step == .readRepair(Self.valueReply(6), to: [node(2)]))
+        #expect(Self.ackRepair(6, &read, at: 2) == .finish(.value(Self.record(6))))
+    }
+
+    @Test("a read succeeds if its version is evicted during the repair (E1)")
+    func evictionDuringRepair() {
+        var read = Self.readWithRejectedRepair()
+        let floor = ReplicaReadReply.evicted(upTo: version(9).clock)
+        let step = read.receive(floor, from: node(1))
+        #expect(step == .finish(.evicted(floor.version)))
+    }
+
     @Test("an eviction floor hides versions at or below it, without read repair (E1)")
     func evicted() {
         let limit = ReplicaReadReply.evicted(upTo: version(4).clock)

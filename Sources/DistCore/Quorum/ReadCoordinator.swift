@@ -79,6 +79,8 @@ package struct ReadCoordinator: Sendable {
         var reply: ReplicaReadReply?
         var failure: ReplicaFailure?
         var repairState = RepairState.none
+        /// The version whose repair the replica has rejected as too old.
+        var tooOld: Version?
     }
 
     /// The kind of reply that is outstanding from a replica.
@@ -144,7 +146,8 @@ package struct ReadCoordinator: Sendable {
     package enum RepairResult: Hashable, Sendable {
         /// The replica holds the version, or held it until a newer one arrived.
         case held
-        /// The replica never held the version, because it has this newer one.
+        /// The replica never held the version, because it has this newer one. An upper bound
+        /// stands for the replica's purge horizon or eviction floor.
         case superseded(Version)
         /// The replica rejected the repair: it promised the key to a Paxos ballot above this
         /// read's.
@@ -165,7 +168,12 @@ package struct ReadCoordinator: Sendable {
         case .held: replicas[index].repairState = .done
         case .failed: replicas[index].repairState = .failed
         case .promised: return finish(.failed(quorumFailure(.conflict)))
+        // The replica was read again after its first rejection, and had neither purged nor evicted
+        // the version. It goes on serving an older one.
+        case .superseded(let newer) where newer.isUpperBound && replicas[index].tooOld == version:
+            replicas[index].repairState = .failed
         case .superseded(let newer):
+            if newer.isUpperBound { replicas[index].tooOld = version }
             let isRecovering = replicas[index].reply?.isRecovering ?? false
             replicas[index].reply = ReplicaReadReply(
                 version: newer, state: .value, isRecovering: isRecovering)

@@ -66,10 +66,7 @@ extension ReadPath {
         case .written:
             context.metrics.readRepairs += 1
             result = .held
-        // A replica with a newer version needs no repair. If that version is only a placeholder for
-        // old records that were evicted or purged (`isUpperBound`), there was no concurrent write,
-        // so the repair counts as successful.
-        case .conflict(let newer, _): result = newer.isUpperBound ? .held : .superseded(newer)
+        case .conflict(let newer, _): result = .superseded(newer): .superseded(newer)
         case .failed(let quorumFailure) where quorumFailure.code == .conflict: result = .promised
         case .failed:
             result = .failed
