@@ -11,11 +11,11 @@ logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
 failed=()
 
-# The client's tests have deadlines, which they could miss beside the simulations.
-client='^ClientTests\.'
+# The client's tests have deadlines, which they could miss beside the simulations or the compiler.
+client='^ClientTests\.(?!SurfaceTests)'
 clusters='^ClusterTests\.ClusterTests/'
-"${run[@]}" --filter "$client" || failed+=("the client")
-"${run[@]}" --skip "$client" --skip "$clusters" || failed+=("the modules")
+"${run[@]}" --filter "$client" | tee "$logs/client" || failed+=("the client")
+"${run[@]}" --skip "$client" --skip "$clusters" | tee "$logs/modules" || failed+=("the modules")
 
 # Tests of real processes mostly wait for timers, so three shards of similar duration run at once.
 # Each shard has its own range of ports.
@@ -36,4 +36,7 @@ for index in "${!pids[@]}"; do
     cat "$logs/$index"
 done
 
-[ ${#failed[@]} -eq 0 ] || { printf 'tests of %s failed\n' "${failed[@]}" >&2; exit 1; }
+[ ${#failed[@]} -gt 0 ] || exit 0
+sed -s -n '/^failed tests:$/,$p' "$logs"/* >&2
+printf 'tests of %s failed\n' "${failed[@]}" >&2
+exit 1exit 1; }

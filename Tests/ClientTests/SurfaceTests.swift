@@ -63,24 +63,21 @@ struct SurfaceTests {
         }
     }
 
+    /// Uses `popen`, because Foundation's `Process` (Swift 6.3.1) has crashed the test process.
     private func runCompiler(on file: URL, _ options: [String]) throws -> String {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
-        process.arguments =
+        let arguments =process.arguments =
             [
                 "swiftc", "-swift-version", "6", "-warnings-as-errors",
                 "-enable-upcoming-feature", "MemberImportVisibility",
                 "-module-cache-path", folder.appendingPathComponent("cache").path,
                 "-I", Self.products.appendingPathComponent("Modules").path, "-I", folder.path,
             ] + Self.moduleMapFlags + options + [file.path]
-        let pipe = Pipe()
-        process.standardError = pipe
-        process.standardOutput = pipe
-        try process.run()
-        let output = pipe.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        let text = String(decoding: output, as: UTF8.self)
-        return process.terminationStatus == 0 ? "" : "exit \(process.terminationStatus): \(text)"
+        let words = arguments.map { "'" + $0.replacingOccurrences(of: "'", with: #"'\''"#) + "'" }
+        let pipe = try #require(popen(words.joined(separator: " ") + " 2>&1", "re"))
+        let output = FileHandle(fileDescriptor: fileno(pipe)).readDataToEndOfFile()
+        let status = pclose(pipe)
+        return status == 0 ? "" : "status \(status): \(String(decoding: output, as: UTF8.self))"
+\(text)"
     }
 
     private func write(_ text: String, _ name: String) throws -> URL {
