@@ -39,6 +39,8 @@ struct GeoHyperLogLogLCSTests {
             ("georadius s 15 37 100 km withhash", "[[Catania 3479447370796909]]"),
             ("georadiusbymember s Palermo 9 mi store t;zscore t Palermo", "3479099956230698"),
             ("geosearchstore t s fromlonlat 15 37 byradius 200 km storedist;zcard t", "2"),
+            ("zadd s inf m;georadiusbymember s m 1 km withhash", "[[m -9223372036854775808]]"),
+            ("zadd s -1e19 m;georadiusbymember s m 1 m withhash", "[[m -9223372036854775808]]"),
             ("geoadd s 181 0 x", "ERR invalid longitude,latitude pair 181,0"),
             (
                 "geosearch s byradius 1 m asc withdist",

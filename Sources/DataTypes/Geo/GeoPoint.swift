@@ -166,7 +166,11 @@ struct GeoSearch {
                 guard !replyOptions.isEmpty else { return .bytes(result.member) }
                 var reply = [CommandReply.bytes(result.member)]
                 if replyOptions.contains("DIST") { reply.append(.distance(result.distance / unit)) }
-                if replyOptions.contains("HASH") { reply.append(.integer(Int64(result.score))) }
+                if replyOptions.contains("HASH") {
+                    // ZADD can store a score that no 64-bit integer represents.
+                    reply.append(
+                        .integer(Int64(exactly: result.score.rounded(.towardZero)) ?? .min))
+                }
                 if replyOptions.contains("COORD") { reply.append(.point(result.point)) }
                 return .array(reply)
             })
