@@ -98,7 +98,7 @@ struct FixedPointDecimal {
             case UInt8(ascii: ".") where !isFraction: isFraction = true
             case UInt8(ascii: "e"), UInt8(ascii: "E"):
                 guard let exponent = Int(String(decoding: rest, as: UTF8.self)),
-                    abs(exponent) <= 2 * Self.maxScale
+                    exponent.magnitude <= UInt(2 * Self.maxScale)
                 else { return nil }
                 scale -= exponent
                 rest = []

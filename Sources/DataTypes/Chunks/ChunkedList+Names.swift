@@ -37,7 +37,9 @@ extension ChunkedList {
             let lineEnd = text.lineFeedOffset(from: start)
             var nameEnd = start + 1
             while nameEnd < lineEnd, text[nameEnd] != CollectionTextCodec.tab { nameEnd += 1 }
-            if nameEnd > start + 1 { names.append(start + 1..<nameEnd) }
+            // A client can store elements that begin with a tab and are too long for a chunk's key.
+            let name = start + 1..<nameEnd
+            if !name.isEmpty, name.count <= ChunkBuilder.maxNameLength { names.append(name) }
             start = lineEnd + 1
         }
         return names

@@ -296,7 +296,7 @@ package struct ChunkedList: Hashable, Sendable {
 
         /// The maximum length of a chunk name, in bytes. Reserving this length means that, for a
         /// given collection, either the key of every chunk fits or none does.
-        private static let maxNameLength = 32
+        static let maxNameLength = 32
 
         init(of key: Key, _ version: Version) {
             let versionHash = FastHash.fold(version.clock.rawValue, version.origin)

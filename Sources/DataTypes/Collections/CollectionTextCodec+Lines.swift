@@ -134,12 +134,12 @@ extension CollectionTextCodec {
     /// The number of names above which one pass over all lines is faster than a search for each.
     private static let maxSeparateSearches = 16
 
-    /// Returns the byte ranges of the named elements' lines in ascending order. The names are
-    /// distinct.
+    /// Returns the byte ranges of the named elements' lines in ascending order. A name that
+    /// is repeated counts once.
     static func lineRanges(of names: [[UInt8]], in lines: [UInt8]) -> [Range<Int>] {
         guard names.count > maxSeparateSearches else {
             let found = names.compactMap { line(of: $0, in: lines) }
-            return found.sorted { $0.lowerBound < $1.lowerBound }
+            return found.count < 2 ? found : Set(found).sorted { $0.lowerBound < $1.lowerBound }
         }
         var (wanted, hashes) = (Set<[UInt8]>(), Set<UInt64>())
         for name in names {

@@ -82,7 +82,8 @@ struct GeoPoint: Hashable {
         let across = sin((second - first) / 2)
         let along = sin((Self.radians(other.longitude) - Self.radians(longitude)) / 2)
         let half = across * across + cos(first) * cos(second) * along * along
-        return 2 * Self.earthRadius * asin(half.squareRoot())
+        // Rounding can exceed 1 for antipodes, where the arcsine would be NaN.
+        return 2 * Self.earthRadius * asin(min(1, half.squareRoot()))
     }
 
     private static let earthRadius = 6_372_797.560856

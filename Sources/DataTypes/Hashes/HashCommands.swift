@@ -137,8 +137,9 @@ extension AtomicCommand {
             (value, arguments, context) throws(CommandFailure) in
             let fields = try fields(value, context)
             return try replyPerField(arguments, from: 1, in: fields) { position in
-                fields[position].expiry.map { (($0 - context.now).wholeMilliseconds + 500) / 1000 }
-                    ?? -1
+                fields[position].expiry.map {
+                    ($0 - context.now).wholeMilliseconds.roundedToSeconds
+                } ?? -1
             }
         },
         .reads(

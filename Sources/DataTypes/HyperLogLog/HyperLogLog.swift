@@ -45,8 +45,8 @@ struct HyperLogLog {
             sum = (sum + Double(histogram[position])) / 2
         }
         sum += count * Self.sigma(Double(histogram[0]) / count)
-        // The constant is 1 / (2 ln 2).
-        return Int64((0.721347520444481703680 * count * count / sum).rounded())
+        // The constant is 1 / (2 ln 2). SET can store registers whose estimate is infinite.
+        return Int64(exactly: (0.721347520444481703680 * count * count / sum).rounded()) ?? .max
     }
 
     private static func tau(_ start: Double) -> Double {

@@ -51,14 +51,14 @@ extension AtomicCommand {
         },
         .reads("ttl", 2, "generic", "Returns a key's time to live in seconds.") {
             (value, _, context) throws(CommandFailure) in
-            timeToLive(of: value, context.now) { ($0 + 500) / 1000 }
+            timeToLive(of: value, context.now) { $0.roundedToSeconds }
         },
         .reads("pttl", 2, "generic", "Returns a key's time to live in milliseconds.") {
             (value, _, context) throws(CommandFailure) in timeToLive(of: value, context.now) { $0 }
         },
         .reads("expiretime", 2, "generic", "Returns a key's expiry as a Unix time in seconds.") {
             (value, _, _) throws(CommandFailure) in
-            timeToLive(of: value, WallTime(milliseconds: 0)) { ($0 + 500) / 1000 }
+            timeToLive(of: value, WallTime(milliseconds: 0)) { $0.roundedToSeconds }
         },
         .reads(
             "pexpiretime", 2, "generic", "Returns a key's expiry as a Unix time in milliseconds."
@@ -139,4 +139,9 @@ extension AtomicCommand {
         }
         return reply(stored)
     }
+}
+
+extension Int64 {
+    /// A non-negative number of milliseconds, rounded to the nearest second without overflow.
+    package var roundedToSeconds: Int64 { self / 1000 + self % 1000 / 500 }
 }

@@ -140,7 +140,7 @@ extension AtomicCommand {
         let start = table.byScore.index(of: ScoredMember(member: [], score: first.value))
         let end =
             (start..<all.count).first { chunkIndex.lowerBound($0).score > last.value } ?? all.count
-        var chunks = start..<max(start + 1, end)
+        var chunks = start..<min(max(start + 1, end), all.count)
         if name == "zcount" {
             // Chunks entirely inside the range are counted from the index without being loaded.
             let fullyCovered = chunks.filter { index in

@@ -110,7 +110,7 @@ extension ReplyEncoder {
         guard let value else { return output.appendInteger(-2) }
         guard let expiry = value.keyExpiry else { return output.appendInteger(-1) }
         let ttl = max(0, (expiry - now.wall).wholeMilliseconds)
-        output.appendInteger(milliseconds ? ttl : (ttl + 500) / 1000)
+        output.appendInteger(milliseconds ? ttl : ttl.roundedToSeconds)
     }
 
     private func append(time value: FetchedValue?, _ milliseconds: Bool, _ output: inout IOBuffer) {
