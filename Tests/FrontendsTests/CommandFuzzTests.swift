@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import Testing
 
+@testable import GrepvineEngine
 @testable import GrepvineFrontends
 @testable import NodeTestSupport
 
@@ -38,6 +39,42 @@ struct CommandFuzzTests {
             if !client.complete(upTo: 3, [spec.name] + arguments).isEmpty { replies += 1 }
         }
         #expect(replies > 3_000)
+    }
+
+    @Test("every template of a command sequence succeeds with ordinary arguments")
+    func ordinarySequences() {
+        let client = TestRedisClient(TestNode { $0.limits.chunkSize = CommandSequence.chunkSize })
+        for input in CommandSequence.ordinaryInputs {
+            let sequence = CommandSequence(input)
+            let output = sequence.run(on: client, .direct)
+            let hasError = output.split(whereSeparator: \.isNewline).contains {
+                $0.first == "-" && $0.dropFirst().first?.isLetter == true
+            }
+            #expect(!output.isEmpty && !hasError, "\(sequence.commands): \(output)")
+        }
+    }
+
+    @Test(
+        "a node survives sequences that cross data types with extreme numbers",
+        arguments: CommandSequence.Mode.allCases)
+    func extremeSequences(mode: CommandSequence.Mode) {
+        var random = SeededGenerator(seed: 1)
+        let test = TestNode { $0.limits.chunkSize = CommandSequence.chunkSize }
+        let inputs = CommandSequence.ordinaryInputs
+        for round in 0..<4 * inputs.count {
+            var bytes = inputs[round % inputs.count]
+            bytes += inputs.randomElement(using: &random)!
+            for index in bytes.indices where index % CommandSequence.commandSize > 0 {
+                if Bool.random(using: &random) {
+                    bytes[index] = UInt8.random(in: 0...255, using: &random)
+                }
+            }
+            let client = TestRedisClient(test, id: UInt64(10 + round))
+            _ = CommandSequence(bytes).run(on: client, mode)
+            test.node.handle(.sessionClosed(client.session.id), at: test.now)
+            _ = client.proceed()
+        }
+        #expect(TestRedisClient(test).call("SET", "c", "1") == "+OK\r\n")
     }
 }
 

@@ -13,6 +13,7 @@ final class FuzzCluster {
         var respMode = NodeConfiguration.RESPMode.proxy
         /// Whether clients must log in, as the restricted user or with the restricted token.
         var isSecure = false
+        var hasSmallChunks = false
     }
 
     static let user = "ann"
@@ -43,6 +44,7 @@ final class FuzzCluster {
             configuration.requiresNodeCertificates = shape.isSecure
             // Without a low limit, one SETRANGE or SETBIT takes as long as hundreds of inputs.
             configuration.limits.maxValueSize = 256 << 10
+            if shape.hasSmallChunks { configuration.limits.chunkSize = CommandSequence.chunkSize }
         }
         cluster = shape.hasThreeNodes ? ThreeNodeCluster(owners: 3, configure) : nil
         test = cluster?.nodes[0] ?? TestNode(id: NodeID(high: 1, low: 1), configure)

@@ -15,13 +15,14 @@ private func environment(_ name: String) -> String? { getenv(name).map { String(
 private let target: any FuzzTarget.Type = {
     switch environment("FUZZ_TARGET") {
     case "resp": RESPTarget.self
+    case "commands": CommandsTarget.self
     case "rpc": RPCTarget.self
     case "http": HTTPTarget.self
     case "gossip": GossipTarget.self
     case "restore": RestoreTarget.self
     case "patterns": PatternTarget.self
     case "c": CTarget.self
-    default: fatalError("FUZZ_TARGET must be resp, rpc, http, gossip, restore, patterns or c")
+    default: fatalError("FUZZ_TARGET must be one of the Makefile's FUZZ_TARGETS")
     }
 }()
 
