@@ -201,6 +201,8 @@ struct HTTPIngestTests {
         #expect(response.has(200, #""stored":1,"rejected":1"#, #""line":2"#))
         #expect(fixture.stored("p/1")?.text.contains(#""d":7"#) == true)
         #expect(fixture.post("prefix=p/&key=id&ttl=1m", #"{"id":3,"n":0}"#).status == 200)
+        #expect(fixture.post("prefix=p/&key=id&ttl=never", #"{"id":4,"n":0}"#).status == 200)
+        #expect(fixture.stored("p/4")?.end == nil)
         let ends = try ["p/1", "p/3"].map { try #require(fixture.stored($0)?.end) }
         #expect(
             ends[0] > TestNode.start + .seconds(3600) && ends[1] < TestNode.start + .seconds(70))

@@ -101,6 +101,18 @@ struct HTTPKeyTests {
         #expect(http.call("PUT /v1/keys/k", ["If-Match: *"]).status == 412)
     }
 
+    @Test("an edit of a JSON document must be JSON, unless it states another type")
+    func editOfJSON() {
+        let line = "PUT /v1/keys/k"
+        http.call(line, ["Content-Type: application/json"], body: "{}")
+        #expect(http.call(line, ["If-Match: *"], body: "{").status == 422)
+        #expect(http.call(line, ["If-Match: \"x\""], body: "{").status == 412)
+        #expect(http.call(line, ["If-Match: *"], body: "[]").status == 204)
+        #expect(http.get("/v1/keys/k")[header: "content-type"] == "application/json")
+        #expect(
+            http.call(line, ["If-Match: *", "Content-Type: text/csv"], body: "{").status == 204)
+    }
+
     @Test("the rules of a prefix give a lifetime and check the document")
     func rules() {
         var settings = ClusterSettings()

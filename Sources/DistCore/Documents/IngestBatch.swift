@@ -15,7 +15,7 @@ package struct IngestBatch: Hashable, Sendable {
 
     package var prefix: [UInt8]
     package var keys: Keys
-    /// The lifetime of the documents. With `.never` or `.keep`, the prefix rules decide.
+    /// The lifetime of the documents. With `.keep`, an exported record or the prefix rules decide.
     package var expiration: Expiration
     package var consistency: Consistency?
     /// Whether a document in the format of `ExportRecord` restores the key that it describes.

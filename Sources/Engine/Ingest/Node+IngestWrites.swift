@@ -19,25 +19,19 @@ extension Node {
     ) {
         let batch = run.batch
         var scanner = IngestScanner(batch)
-        let expiry: WallTime? =
-            switch batch.expiration {
-            case .never, .keep: nil
-            case .at(let time): time
-            case .after(let ttl): context.now.wall + ttl
-            }
         batch.documents.bytes.withUnsafeBytes { bytes in
             while run.hasUnstartedDocuments, slice.count > 0, slice.size > 0, canStartDocument {
                 let entry = batch.documents.entries[run.next]
                 let document = UnsafeRawBufferPointer(rebasing: bytes[entry.range])
                 do throws(IngestError) {
                     if batch.acceptsRecords, ExportRecord.isRecord(document) {
-                        try start(record: document, line: entry.line, of: &run, expiry: expiry)
+                        try start(record: document, line: entry.line, of: &run)
                     } else {
                         try scanner.scan(entry)
                         try scanner.key.withUnsafeBytes { key in
                             Result { () throws(IngestError) in
                                 let write = DocumentWrite(
-                                    key: key, value: document, expiry: expiry, range: entry.range)
+                                    key: key, value: document, range: entry.range)
                                 try start(write, line: entry.line, of: &run)
                             }
                         }.get()
@@ -53,8 +47,7 @@ extension Node {
     }
 
     private mutating func start(
-        record line: UnsafeRawBufferPointer, line number: Int, of run: inout RunningIngest,
-        expiry: WallTime?
+        record line: UnsafeRawBufferPointer, line number: Int, of run: inout RunningIngest
     ) throws(IngestError) {
         let record: ExportRecord
         do {
@@ -67,7 +60,7 @@ extension Node {
                 Result { () throws(IngestError) in
                     let write = DocumentWrite(
                         key: key, value: value, contentType: record.contentType,
-                        expiry: expiry ?? record.expiry)
+                        expiry: record.expiry)
                     try start(write, line: number, of: &run)
                 }
             }
@@ -85,12 +78,8 @@ extension Node {
             let reason = "no permission to write the key \(Key(Array(write.key)))"
             throw IngestError(line: line, code: IngestError.permissionDenied, reason: reason)
         }
-        guard !context.prefixRules.isEmpty else { return try submit(write, line: line, of: &run) }
         var write = write
-        if write.expiry == nil, let ttl = context.prefixRules.ttl(for: write.key) {
-            write.expiry = context.now.wall + ttl
-        }
-        guard let normalized = try applySchema(to: write, line: line, of: run) else {
+        guard let normalized = try applyRules(to: &write, line: line, of: run.batch) else {
             return try submit(write, line: line, of: &run)
         }
         try normalized.withUnsafeBytes { value in
@@ -99,18 +88,29 @@ extension Node {
         }.get()
     }
 
-    /// Returns the normalised value; nil if the key has no schema, or the value is valid as it is.
-    private func applySchema(to write: DocumentWrite, line: Int, of run: RunningIngest)
+    /// Sets the type and the expiry. Returns the normalised value; nil if it is stored as it is.
+    private func applyRules(to write: inout DocumentWrite, line: Int, of batch: IngestBatch)
         throws(IngestError) -> [UInt8]?
     {
-        guard let schema = context.prefixRules.schema(for: write.key) else { return nil }
-        guard !write.contentType.isCollection else {
-            let reason = "the key's prefix has a schema, and a collection is not a JSON document"
-            throw IngestError(line: line, code: IngestError.invalidJSON, reason: reason)
+        var rule: (ttl: Duration?, schema: DocumentSchema?) = (nil, nil)
+        if !context.prefixRules.isEmpty {
+            rule.ttl = context.prefixRules.ttl(for: write.key)
+            rule.schema = context.prefixRules.schema(for: write.key)
+        }
+        var requested: Expiration? = batch.expiration
+        if case .keep = batch.expiration { requested = write.expiry.map(Expiration.at) }
+        let plan = DocumentPlan(
+            type: write.contentType, expiration: requested, isValidJSON: write.range != nil,
+            rule: rule)
+        write.contentType = plan.type
+        switch plan.expiration {
+        case .never, .keep: write.expiry = nil
+        case .at(let time): write.expiry = time
+        case .after(let ttl): write.expiry = context.now.wall + ttl
         }
         do {
-            let bytes = write.range == nil ? Array(write.value) : run.batch.documents.bytes
-            return try schema.apply(to: bytes, in: write.range)
+            let bytes = write.range == nil ? Array(write.value) : batch.documents.bytes
+            return try plan.check(bytes, in: write.range)
         } catch {
             throw IngestError(line: line, code: error.code, reason: error.reason)
         }

@@ -22,8 +22,8 @@ extension HTTPRoute {
             "key", .string(length: 1...HTTPIngestHandler.maxParameterLength),
             "The member that holds each document's key. Without it, keys are generated."),
         .query(
-            "ttl", .string(matching: "^[0-9]+(\\.[0-9]*)?(us|µs|ms|s|m|min|h|d)$"),
-            "The lifetime of the documents, such as 90s or 7d."),
+            "ttl", .string(matching: "^(never|[0-9]+(\\.[0-9]*)?(us|µs|ms|s|m|min|h|d))$"),
+            "The lifetime of the documents, such as 90s, 7d or never."),
         .query(
             "consistency", .enumeration(Consistency.allCases.map(\.rawValue)),
             "The consistency level of the writes."),

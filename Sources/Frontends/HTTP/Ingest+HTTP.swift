@@ -11,11 +11,12 @@ extension IngestBatch {
         else { throw .badRequest("prefix and key may have at most \(limit) characters") }
         guard field != [] else { throw .badRequest("key must name a member of the documents") }
         self.init(prefix: prefix, keys: field.map(Keys.field) ?? .generated(stem: []))
+        expiration = .keep
         if let text = call.text("ttl") {
-            guard let ttl = DurationFormat.parse(text), ttl >= .milliseconds(1) else {
-                throw .badRequest("ttl must be a duration from 1ms to 36500d, such as 90s or 7d")
+            guard let lifetime = PrefixRule.Lifetime(text) else {
+                throw .badRequest("ttl must be never, or a duration from 1ms to 36500d, such as 7d")
             }
-            expiration = .after(ttl)
+            expiration = lifetime.expiration
         }
         consistency = try call.consistency()
     }

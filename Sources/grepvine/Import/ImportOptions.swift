@@ -39,7 +39,7 @@ struct ImportOptions: Sendable {
             prefix: prefix,
             keys: keyField.map { .field($0) }
                 ?? .generated(stem: Array("\(stem.hexadecimal)-".utf8)),
-            expiration: timeToLive.map { .after($0) } ?? .never, consistency: consistency,
+            expiration: timeToLive.map { .after($0) } ?? .keep, consistency: consistency,
             acceptsRecords: true)
     }
 }

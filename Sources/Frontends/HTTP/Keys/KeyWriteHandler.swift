@@ -8,7 +8,10 @@ struct KeyWriteHandler: HTTPHandler {
     private var request: KeyRequest
     private let isDelete: Bool
     private var requestedExpiration: Expiration?
+    private var requestedType: ContentType?
     private var expiration = Expiration.never
+    /// Whether an edit is reading the old value, whose type decides how the new one is checked.
+    private var isReading = false
 
     private var isConditional: Bool { !request.precondition.isEmpty }
     /// Whether the request changes an existing value, whose type and expiry then stay by default.
@@ -34,6 +37,7 @@ struct KeyWriteHandler: HTTPHandler {
         call.bodyLimit = node.context.limits.maxValueSize
         let header = try Self.expiration(call.request.header(KeyRequest.ttlHeader))
         requestedExpiration = try Self.expiration(call.text("ttl")) ?? header
+        requestedType = call.request.header("content-type").flatMap(ContentType.init(mediaType:))
     }
 
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -45,24 +49,51 @@ struct KeyWriteHandler: HTTPHandler {
                 isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), &node)
             return
         }
+        guard isEdit, requestedType == nil else { return try write(over: nil, &call, &node) }
+        isReading = true
+        call.submit(.get(key, .quorum), &node)
+    }
+
+    private mutating func write(over old: Entry?, _ call: inout HTTPCall, _ node: inout Node)
+        throws(HTTPProblem)
+    {
         // The node may have joined the cluster, and received its rules, since the request began.
-        let rule = node.context.prefixRules.ttl(for: key).map(Expiration.after)
-        expiration = requestedExpiration ?? (isEdit ? .keep : rule ?? .never)
-        let (value, type) = try document(in: call, &node)
+        let (key, rules) = (request.key, node.context.prefixRules)
+        let plan = DocumentPlan(
+            type: requestedType, expiration: requestedExpiration,
+            inheritedType: old?.contentType ?? .bytes, isEdit: isEdit,
+            rule: (rules.ttl(for: key), rules.schema(for: key)))
+        var value = call.body
+        do throws(SchemaViolation) {
+            value = try plan.check(value) ?? value
+        } catch {
+            node.context.metrics.httpKeys[.invalidDocument] += 1
+            throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
+        }
         if let failure = node.context.sizeFailure(ofValue: value.count) {
             throw HTTPProblem(failure)
         }
+        expiration = plan.expiration
         call.submit(
             isConditional
-                ? conditional(
-                    AtomicCommand(setting: value, type ?? (isEdit ? nil : .bytes), expiration))
-                : .set(key, value: value, type ?? .bytes, expiration, level), &node)
+                ? conditional(AtomicCommand(setting: value, plan.type, expiration))
+                : .set(key, value: value, plan.type, expiration, request.level), &node)
     }
 
     mutating func deliver(
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
+        if isReading {
+            isReading = false
+            guard case .entry(let old) = response else {
+                throw HTTPProblem(Failure(unexpected: response).with(.notApplied))
+            }
+            guard request.precondition.holds(for: old?.version, hasValue: old != nil) else {
+                throw unmetPrecondition(&node)
+            }
+            return try write(over: old, &call, &node)
+        }
         let (version, existed) = try result(of: response, &node)
         request.session.record(version, of: request.key)
         var headers = [HTTPHeader(KeyRequest.sessionHeader, request.session.text)]
@@ -82,10 +113,7 @@ struct KeyWriteHandler: HTTPHandler {
     {
         switch response {
         case .written(let receipt): return (receipt.version, receipt.existed)
-        case .atomic(.null, _):
-            throw request.preconditionFailed(
-                "the key does not meet the precondition; nothing was written",
-                request.finish(.preconditionFailed, &node))
+        case .atomic(.null, _): throw unmetPrecondition(&node)
         case .atomic(.array(let replies), let version):
             if case .error(let text)? = replies.last { throw .badRequest(text) }
             return (version, replies.first == .integer(1))
@@ -104,21 +132,10 @@ struct KeyWriteHandler: HTTPHandler {
         throw HTTPProblem(Failure(.notReady, text + "; nothing was written"))
     }
 
-    /// Returns the value to store, and its type unless the request states none.
-    private func document(in call: HTTPCall, _ node: inout Node) throws(HTTPProblem)
-        -> (value: [UInt8], type: ContentType?)
-    {
-        let type = call.request.header("content-type").flatMap(ContentType.init(mediaType:))
-        let rule = node.context.prefixRules.schema(for: request.key)
-        guard let schema = rule ?? (type == .json ? .acceptingAll : nil) else {
-            return (call.body, type)
-        }
-        do throws(SchemaViolation) {
-            return (try schema.apply(to: call.body) ?? call.body, .json)
-        } catch {
-            node.context.metrics.httpKeys[.invalidDocument] += 1
-            throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
-        }
+    private func unmetPrecondition(_ node: inout Node) -> HTTPProblem {
+        request.preconditionFailed(
+            "the key does not meet the precondition; nothing was written",
+            request.finish(.preconditionFailed, &node))
     }
 
     /// Returns the request that runs `command` if the precondition holds. Its first reply says
@@ -137,14 +154,15 @@ struct KeyWriteHandler: HTTPHandler {
                 "the lifetime must be never, keep, or a duration with a unit, such as 90s or 7d,"
                     + " from 1ms to 100 years")
         }
-        return lifetime.duration.map(Expiration.after) ?? .never
+        return lifetime.expiration
     }
 }
 
 extension AtomicCommand {
-    /// Creates the SET command for a value. A nil type keeps that of the existing string.
-    init(setting value: [UInt8], _ type: ContentType?, _ expiration: Expiration) {
-        var options = type.map { ["CONTENTTYPE", "\($0.rawValue)"] } ?? ["KEEPTYPE"]
+    /// Creates the SET command for a value. A type that SET cannot name is that of the old value.
+    init(setting value: [UInt8], _ type: ContentType, _ expiration: Expiration) {
+        let isNamed = [ContentType.bytes, .text, .json].contains(type)
+        var options: [String] = isNamed ? ["CONTENTTYPE", "\(type.rawValue)"] : ["KEEPTYPE"]
         if expiration == .keep { options.append("KEEPTTL") }
         if case .after(let time) = expiration { options += ["PX", "\(time.wholeMilliseconds)"] }
         self.init([Array("set".utf8), value] + options.map { Array($0.utf8) })

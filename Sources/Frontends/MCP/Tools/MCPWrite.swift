@@ -95,18 +95,22 @@ struct MCPWrite: MCPToolRun {
 
     /// Returns the write of a value, which replaces `entry` or is independent of the old value.
     private mutating func write(_ value: [UInt8], _ entry: Entry?) throws(Failure) -> MCPToolStep {
-        var (value, type) = (value, requestedType ?? entry?.contentType ?? defaultType)
+        var value = value
+        let plan: DocumentPlan
         do throws(SchemaViolation) {
-            var schema = type == .json ? DocumentSchema.acceptingAll : nil
+            var schema: DocumentSchema?
             if case .schema(let text)? = rule.validation {
-                (schema, type) = (try DocumentSchema(Array(text.utf8)), .json)
+                schema = try DocumentSchema(Array(text.utf8))
             }
-            value = try schema?.apply(to: value) ?? value
+            plan = DocumentPlan(
+                type: requestedType, expiration: lifetime?.expiration,
+                inheritedType: entry?.contentType ?? defaultType, isEdit: entry != nil,
+                rule: (rule.lifetime?.duration, schema))
+            value = try plan.check(value) ?? value
         } catch {
             throw Failure(Failure.Code(rawValue: error.code), error.reason)
         }
-        let given = lifetime ?? (entry == nil ? rule.lifetime ?? .unlimited : nil)
-        let expiration = given.map { $0.duration.map(Expiration.after) ?? .never } ?? .keep
+        let (type, expiration) = (plan.type, plan.expiration)
         (stage, attempts) = (.write, attempts + 1)
         guard entry != nil || mustBeAbsent else {
             return .send(.set(key, value: value, type, expiration, .quorum))
