@@ -207,4 +207,11 @@ struct HTTPIngestTests {
         #expect(
             ends[0] > TestNode.start + .seconds(3600) && ends[1] < TestNode.start + .seconds(70))
     }
+
+    @Test("a body that is declared as NDJSON is never an array")
+    func declaredLines() {
+        let headers = ["Content-Type: Application/X-NDJSON; charset=utf-8"]
+        let response = IngestFixture(TestNode()).post("", "[{\"cut\n{}\n{}", headers)
+        #expect(response.has(200, #""stored":2,"rejected":1"#))
+    }
 }

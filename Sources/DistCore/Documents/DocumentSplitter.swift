@@ -22,6 +22,8 @@ package struct DocumentSplitter: Sendable {
         /// Nothing but whitespace has been read since the start or since the end of an array.
         case undecided
         case lines
+        /// The line that opens an array, up to its first brace. It may turn out to be plain text.
+        case arrayStart
         case array
     }
 
@@ -78,6 +80,7 @@ package struct DocumentSplitter: Sendable {
                 switch state {
                 case .undecided: unsafe detectFormat(rest)
                 case .lines: unsafe readLine(rest)
+                case .arrayStart: unsafe readArrayStart(rest)
                 case .array: unsafe readElement(rest)
                 }
             unsafe rest = UnsafeRawBufferPointer(rebasing: rest[count...])
@@ -95,7 +98,9 @@ package struct DocumentSplitter: Sendable {
     package mutating func finish() {
         if mayHaveByteOrderMark { restorePartialMark() }
         if documentLength > 0 { endDocument(endsLine: false) }
-        if state == .array { reject(IngestError.invalidJSON, "the array has no closing bracket") }
+        if state == .array || state == .arrayStart {
+            reject(IngestError.invalidJSON, "the array has no closing bracket")
+        }
         state = .lines
         (current.endOffset, current.nextLine) = (offset, line)
         flush()
@@ -127,12 +132,12 @@ package struct DocumentSplitter: Sendable {
     /// Removes and returns the oldest closed batch.
     package mutating func nextBatch() -> Batch? { ready.isEmpty ? nil : ready.removeFirst() }
 
-    // Each of the three readers returns the number of bytes that it has consumed.
+    // Each of the readers returns the number of bytes that it has consumed.
 
     private mutating func detectFormat(_ input: UnsafeRawBufferPointer) -> Int {
         let byte = unsafe input[0]
         if byte == UInt8(ascii: "[") {
-            (state, followsComma) = (.array, false)
+            (state, followsComma) = (.arrayStart, false)
             // Blank lines before the first array do not count as elements.
             if documentOffset == 0 { line = 1 }
         } else if !byte.isJSONWhitespace {
@@ -152,6 +157,16 @@ package struct DocumentSplitter: Sendable {
         offset += 1
         endDocument(endsLine: true)
         return end + 1
+    }
+
+    /// Treats the input as NDJSON if the line ends inside an element that is not an object.
+    private mutating func readArrayStart(_ input: UnsafeRawBufferPointer) -> Int {
+        let byte = unsafe input[0]
+        guard byte == UInt8(ascii: "{") || byte == UInt8(ascii: "\n") else {
+            return unsafe readElement(UnsafeRawBufferPointer(rebasing: input[..<1]))
+        }
+        state = byte == UInt8(ascii: "\n") && documentLength > 0 ? .lines : .array
+        return 0
     }
 
     private mutating func readElement(_ input: UnsafeRawBufferPointer) -> Int {

@@ -38,7 +38,11 @@ struct HTTPIngestHandler: HTTPHandler {
         let settings = node.context.configuration.ingest
         call.bodyLimit = settings.maxBodySize
         if idempotent != nil { call.bodyLimit = min(call.bodyLimit, settings.maxIdempotentSize) }
-        splitter = DocumentSplitter(maxDocumentSize: node.context.limits.maxValueSize)
+        let type = call.request.header("content-type")?.lowercased() ?? ""
+        let name = String(type.prefix { $0 != ";" && $0 != " " })
+        splitter = DocumentSplitter(
+            maxDocumentSize: node.context.limits.maxValueSize,
+            acceptsArrays: !["ndjson", "jsonl", "jsonlines"].contains { name.hasSuffix($0) })
     }
 
     mutating func receive(
