@@ -214,4 +214,19 @@ struct HTTPIngestTests {
         let response = IngestFixture(TestNode()).post("", "[{\"cut\n{}\n{}", headers)
         #expect(response.has(200, #""stored":2,"rejected":1"#))
     }
+
+    @Test("keys that different nodes generate within one millisecond sort by time")
+    func orderWithinMillisecond() {
+        let fixture = IngestFixture(owners: 3)
+        let now = fixture.nodes[0].now
+        var previous: [UInt8] = []
+        for (step, index) in [0, 0, 1, 2, 1, 0].enumerated() {
+            let time = MonotonicAndWallTime(
+                instant: now.instant, wall: now.wall, wallFraction: UInt16(100 * step))
+            fixture.nodes[index].node.handle(.wake, at: time)
+            let stem = fixture.nodes[index].node.nextKeyStem()
+            #expect(previous.lexicographicallyPrecedes(stem))
+            previous = stem
+        }
+    }
 }

@@ -57,10 +57,13 @@ public struct GrepvineTime: Hashable, Comparable, Sendable {
 package struct MonotonicAndWallTime: Hashable, Sendable {
     package let instant: Instant
     package let wall: WallTime
+    /// The time since `wall`, in 1/65,536 of a millisecond; 0 if it is unknown.
+    package let wallFraction: UInt16
 
-    package init(instant: Instant, wall: WallTime) {
+    package init(instant: Instant, wall: WallTime, wallFraction: UInt16 = 0) {
         self.instant = instant
         self.wall = wall
+        self.wallFraction = wallFraction
     }
 }
 

@@ -8,7 +8,7 @@ extension Node {
     package mutating func nextKeyStem(tag: [UInt8]? = nil) -> [UInt8] {
         func bytes(of word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.bigEndian) { Array($0) } }
         let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
-        ingest.lastStemTime = max(ingest.lastStemTime + 1, now)
+        ingest.lastStemTime = max(ingest.lastStemTime + 1, now | UInt64(context.now.wallFraction))
         let tag = tag ?? bytes(of: NodeContext.origin(context.id, context.bootEpoch))
         return Array("\(bytes(of: ingest.lastStemTime).hexadecimal)-\(tag.hexadecimal)-".utf8)
     }

@@ -4,7 +4,11 @@ package import GrepvineDistCore
 /// Reads the operating system's monotonic and wall clocks.
 package enum SystemClock {
     package static func now() -> MonotonicAndWallTime {
-        MonotonicAndWallTime(instant: instant(), wall: wall())
+        let (monotonic, nanoseconds) = (instant(), grepvine_wall_time())
+        let fraction: Int64 = nanoseconds % 1_000_000 * 65_536 / 1_000_000
+        return MonotonicAndWallTime(
+            instant: monotonic, wall: WallTime(milliseconds: nanoseconds / 1_000_000),
+            wallFraction: UInt16(clamping: fraction))
     }
 
     /// Returns the current time of the monotonic clock, which also runs while the machine sleeps.
