@@ -36,6 +36,20 @@ extension ClusterTests {
             }
         }
 
+        @Test("a refusal reaches a client that reads only after a slow upload")
+        func slowUpload() async throws {
+            try await ProcessCluster.run(1) { cluster in
+                let socket = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
+                let head = "POST /nowhere HTTP/1.1\r\nHost: a\r\nContent-Length: 400000\r\n\r\n"
+                try socket.write(Array(head.utf8))
+                for _ in 0..<20 {
+                    try socket.write([UInt8](repeating: 32, count: 20_000))
+                    try await Task.sleep(for: .milliseconds(200))
+                }
+                #expect(try Self.rest(of: socket).hasPrefix("HTTP/1.1 404 "))
+            }
+        }
+
         @Test("a complete request gets its response after a half-close and during a shutdown")
         func lastResponses() async throws {
             try await ProcessCluster.run(1) { cluster in

@@ -86,10 +86,10 @@ extension Server {
     /// close. Closing while the client is still sending would cause a TCP reset, which can discard
     /// that reply.
     func beginLingeringClose(_ session: ServerSession) {
-        guard session.lingeringSince == nil else { return }
+        guard session.lingerDeadline == nil else { return }
         guard session.link == nil, stopDeadline == nil else { return closeSession(session) }
-        session.lingeringSince = now.instant
-        session.connection.input.removeAll()
+        session.lingerDeadline = now.instant + Self.lingerTimeout
+        discardInput(.wouldBlock, of: session)
         session.connection.finishSending()
         session.interest = [.read, .edgeTriggered]
         // Registering the socket again makes edge-triggered epoll report data that has already
@@ -98,8 +98,15 @@ extension Server {
             session.connection.descriptor, token: session.id, interest: session.interest)
     }
 
+    /// Drops input during a lingering close. Many HTTP clients read only after their upload, so
+    /// each byte extends the wait by a millisecond, until the idle timeout closes the connection.
     func discardInput(_ outcome: Connection.FillResult, of session: ServerSession) {
+        let extra = Duration.milliseconds(session.connection.input.count)
         session.connection.input.removeAll()
+        if let deadline = session.lingerDeadline, session.idleSince != nil, !session.isOverflow {
+            let latest = now.instant + max(configuration.clientTimeout, Self.lingerTimeout)
+            session.lingerDeadline = min(deadline + extra, latest)
+        }
         switch outcome {
         case .closed, .failed: closeSession(session)
         case .read, .wouldBlock, .full: break

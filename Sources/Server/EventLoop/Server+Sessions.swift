@@ -94,7 +94,7 @@ extension Server {
     private func read(_ session: ServerSession, _ readiness: PollEvent) {
         let outcome = session.connection.fill()
         rearmIfNeeded(session, after: outcome, of: readiness)
-        if session.lingeringSince != nil { return discardInput(outcome, of: session) }
+        if session.lingerDeadline != nil { return discardInput(outcome, of: session) }
         if session.admissionDeadline != nil, !admit(session, after: outcome) { return }
         switch outcome {
         case .read:
@@ -326,8 +326,7 @@ extension Server {
                 closeSession(session)
             } else if isTooSlow(&session.stalledOutput, session.progress) {
                 disconnectSlow(session, "reply-timeout")
-            } else if let hungUp = session.lingeringSince, now.instant - hungUp > Self.lingerTimeout
-            {
+            } else if let deadline = session.lingerDeadline, deadline < now.instant {
                 closeSession(session)
             } else if session.stalledOutput != nil {
                 // Linux reports a socket as writable only when a third of its buffer is free, which

@@ -36,8 +36,8 @@ final class ServerSession {
     @exclusivity(unchecked) private(set) var isPaused = false
     /// Whether the remote end has shut down its sending side.
     @exclusivity(unchecked) var isHalfClosed = false
-    /// When the server shut down its sending side. Input received after that is discarded.
-    @exclusivity(unchecked) var lingeringSince: Instant?
+    /// When to close a connection whose sending side is shut down. Its input is discarded.
+    @exclusivity(unchecked) var lingerDeadline: Instant?
     /// The last loop iteration in which the session resumed processing its buffered input.
     @exclusivity(unchecked) var lastResumedIteration: UInt64 = 0
     /// Whether the session is already in one of the server's queues of sessions to resume
@@ -176,7 +176,7 @@ final class ServerSession {
 
     /// Tells an RPC client of a changed topology. Returns whether there is new output.
     func announceTopology(of node: borrowing Node) -> Bool {
-        guard !isClosing, lingeringSince == nil else { return false }
+        guard !isClosing, lingerDeadline == nil else { return false }
         return rpc?.announceTopology(node: node, output: &connection.output) ?? false
     }
 
@@ -292,7 +292,7 @@ final class ServerSession {
     /// Whether to read from the socket. Reading continues during a streaming response, a GREP or a
     /// blocking command, so that a disconnect is detected.
     var shouldReadSocket: Bool {
-        if lingeringSince != nil || connection.isNegotiating { return true }
+        if lingerDeadline != nil || connection.isNegotiating { return true }
         // An HTTP handler applies back-pressure by leaving the body in the input buffer.
         if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
         if wantsInput { return true }
