@@ -229,4 +229,17 @@ struct HTTPIngestTests {
             previous = stem
         }
     }
+
+    @Test("a failed request reports the documents that are stored and those that may be")
+    func countsOfFailures() {
+        let fixture = IngestFixture(owners: 3)
+        let head = "POST /v1/ingest HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+        fixture.clients[1].feed(Array((head + "6\r\n{}\n{}\n\r\n").utf8))
+        fixture.clients[1].feed(Array("no size\r\n".utf8))
+        #expect(fixture.response(of: 1).has(422, #""stored":2,"#, #""unconfirmed":0,"#))
+        #expect(fixture.post("ttl=5", "{}").has(422, #""stored":0,"#))
+        fixture.cluster?.isolated = [1, 2]
+        let response = fixture.post("", "bad\n{}\n{}")
+        #expect(response.has(503, #""stored":0,"rejected":1"#, #""unconfirmed":2,"#))
+    }
 }

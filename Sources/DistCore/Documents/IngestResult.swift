@@ -7,6 +7,10 @@ package struct IngestResult: Hashable, Sendable {
     /// document with the same key replaced.
     package var stored: Int
     package var rejected: Int
+    /// The number of further documents that may be stored, and the failure that ended the batch.
+    /// They are not part of the encoding; see `IngestBatch.acceptsPartialResult`.
+    package var unconfirmed = 0
+    package var failure: Failure?
     /// The errors with the lowest line numbers, in ascending order.
     package private(set) var errors: [IngestError] = []
 
@@ -24,6 +28,7 @@ package struct IngestResult: Hashable, Sendable {
     package mutating func add(_ other: IngestResult) {
         stored += other.stored
         rejected += other.rejected
+        unconfirmed += other.unconfirmed
         for error in other.errors { insert(error) }
     }
 

@@ -21,6 +21,8 @@ struct RunningIngest {
     /// The last document for each key that already had a write in flight. These start after the
     /// other documents, so a batch writes a key at most twice however often the key occurs.
     var deferred: [Key: (index: Int, write: Request)] = [:]
+    /// The number of documents that count as stored because a deferred one replaces them.
+    var replaced = 0
     var span: OpenSpan?
 
     init(id: UInt64, _ batch: IngestBatch, _ request: RequestID, now: Instant, timeout: Duration) {

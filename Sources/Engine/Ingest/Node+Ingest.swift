@@ -94,13 +94,20 @@ extension Node {
         context.metrics.ingest.finishBatch(startedAt: run.startedAt, now: context.now.instant)
         run.span?.set("grepvine.rejected_documents", run.result.rejected)
         run.span?.end(run.failure?.code)
+        var result = run.result
         guard let failure = run.failure else {
-            context.metrics.ingest.storedDocuments += UInt64(run.result.stored)
-            context.metrics.ingest.rejectedDocuments += UInt64(run.result.rejected)
+            result.stored += run.replaced
+            context.metrics.ingest.storedDocuments += UInt64(result.stored)
+            context.metrics.ingest.rejectedDocuments += UInt64(result.rejected)
             context.metrics.ingest.bytes += UInt64(run.batch.documents.size)
-            return context.reply(.ingested(run.result), to: run.request)
+            return context.reply(.ingested(result), to: run.request)
         }
         context.metrics.ingest.failedBatches += 1
+        if run.batch.acceptsPartialResult {
+            result.unconfirmed = run.next - result.stored - result.rejected
+            result.failure = failure
+            return context.reply(.ingested(result), to: run.request)
+        }
         let outcome: Failure.Outcome = run.next == 0 ? .notApplied : .partial
         context.reply(
             .failure(Failure(failure.code, cause: failure.cause, outcome: outcome)),

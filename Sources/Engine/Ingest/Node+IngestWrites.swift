@@ -138,7 +138,7 @@ extension Node {
         guard !isDeferred, isKeyIdle(write.key, for: RequestID.ingestSession) else {
             let replaced = run.deferred.updateValue(
                 (run.next, request(for: write, level)), forKey: Key(Array(write.key)))
-            if replaced != nil { run.result.stored += 1 }
+            if replaced != nil { run.replaced += 1 }
             return
         }
         // The general path reports why a full node has refused the write.

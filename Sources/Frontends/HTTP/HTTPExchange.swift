@@ -93,7 +93,14 @@ final class HTTPExchange {
             if isThrottled { return }
             if owesContinue, call.status == nil { output.appendHTTPContinue() }
             owesContinue = false
-            switch try body.next(in: &input, limit: call.bodyLimit) {
+            let step: HTTPBodyReader.Step
+            do throws(HTTPProblem) {
+                step = try body.next(in: &input, limit: call.bodyLimit)
+            } catch {
+                try handler?.failBody(error)
+                return
+            }
+            switch step {
             case .needsInput:
                 needsInput = true
                 return
@@ -129,6 +136,7 @@ final class HTTPExchange {
         guard !isFinished else { return }
         var problem = route?.changesData == true ? problem.forWrite : problem
         if problem.status == 400, let route { problem.status = route.badRequestStatus }
+        if route?.name == "ingest" { problem.report(handler?.progress ?? IngestResult()) }
         abandon(problem, &node)
         guard call.status == nil else {
             handler?.endResponse(with: problem, &call, &output)

@@ -35,6 +35,13 @@ protocol HTTPHandler {
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
 
+    /// Takes the reason why the rest of the body cannot be read. A handler that does not throw it
+    /// at once must want no more of the body, and throw it later.
+    mutating func failBody(_ problem: HTTPProblem) throws(HTTPProblem)
+
+    /// The documents that the request has written so far, which every problem then reports.
+    var progress: IngestResult? { get }
+
     /// Takes the response to the request for which `HTTPCall.submit` returned `number`.
     mutating func deliver(
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
@@ -70,6 +77,10 @@ extension HTTPHandler {
     var isCancelledByHalfClose: Bool { false }
 
     var isFeed: Bool { false }
+
+    var progress: IngestResult? { nil }
+
+    func failBody(_ problem: HTTPProblem) throws(HTTPProblem) { throw problem }
 
     var successor: (any HTTPHandler)? { nil }
 

@@ -13,18 +13,25 @@ struct HTTPIngestHandler: HTTPHandler {
     private var splitter = DocumentSplitter(maxDocumentSize: 0)
     /// The state of a request that has an `Idempotency-Key`.
     private var idempotent: IdempotentIngest?
-    /// The size in bytes of each batch in flight, by request number.
-    private var inFlight: [UInt64: Int] = [:]
+    /// The bytes and documents of each batch in flight, by request number.
+    private var inFlight: [UInt64: (size: Int, count: Int)] = [:]
     /// Whether the splitter has received the whole body.
     private var isSplit = false
     private var result = IngestResult()
-    private var failure: Failure?
+    private var failure: HTTPProblem?
     private var reservedBytes = 0
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
         template = try IngestBatch(parametersOf: call)
         idempotent = try IdempotentIngest(call, template)
         template.scope = call.caller.ingestScope
+        template.acceptsPartialResult = true
+    }
+
+    var progress: IngestResult? {
+        var counts = result
+        for batch in inFlight.values { counts.unconfirmed += batch.count }
+        return counts
     }
 
     var wantsBody: Bool {
@@ -68,6 +75,11 @@ struct HTTPIngestHandler: HTTPHandler {
         try proceed(&call, &node, &output)
     }
 
+    mutating func failBody(_ problem: HTTPProblem) throws(HTTPProblem) {
+        guard !inFlight.isEmpty else { throw problem }
+        failure = problem
+    }
+
     mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
@@ -81,8 +93,10 @@ struct HTTPIngestHandler: HTTPHandler {
     ) throws(HTTPProblem) {
         if inFlight.removeValue(forKey: number) != nil {
             switch response {
-            case .ingested(let part): result.add(part)
-            case .failure(let reason): failure = failure ?? reason
+            case .ingested(let part):
+                result.add(part)
+                failure = failure ?? part.failure.map(HTTPProblem.retryLater)
+            case .failure(let reason): failure = failure ?? HTTPProblem.retryLater(reason)
             default: throw HTTPProblem(unexpected: response)
             }
         } else if let outcome = try idempotent?.deliver(response, &call, &node) {
@@ -101,7 +115,7 @@ struct HTTPIngestHandler: HTTPHandler {
         try updateReservation(&call, &node)
         // A failure waits for the other batches, which could otherwise overtake the client's retry.
         guard inFlight.isEmpty else { return }
-        if let failure { throw .retryLater(failure) }
+        if let failure { throw failure }
         guard isSplit else { return }
         if result.rejected > 0 { logRejections(call, &node) }
         if result.stored == 0, result.rejected > 0 { throw .allRejected(result) }
@@ -136,7 +150,8 @@ struct HTTPIngestHandler: HTTPHandler {
             if case .generated = batch.keys {
                 batch.keys = .generated(stem: idempotent?.stem ?? node.nextKeyStem())
             }
-            inFlight[call.submit(.ingest(batch), &node)] = next.documents.size
+            let number = call.submit(.ingest(batch), &node)
+            inFlight[number] = (next.documents.size, next.documents.count)
         }
     }
 
@@ -144,7 +159,8 @@ struct HTTPIngestHandler: HTTPHandler {
     private mutating func updateReservation(_ call: inout HTTPCall, _ node: inout Node)
         throws(HTTPProblem)
     {
-        let held = inFlight.values.reduce(splitter.heldBytes + (idempotent?.heldBytes ?? 0), +)
+        var held = splitter.heldBytes + (idempotent?.heldBytes ?? 0)
+        for batch in inFlight.values { held += batch.size }
         if held > reservedBytes {
             try call.reserve(held - reservedBytes, &node)
         } else {

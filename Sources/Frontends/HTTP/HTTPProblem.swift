@@ -6,9 +6,9 @@ import GrepvineTransport
 struct HTTPProblem: Error, Equatable {
     var status: Int
     let code: String
-    let detail: String
+    var detail: String
     var headers: [HTTPHeader] = []
-    /// The counts and errors of an ingest request whose documents were all rejected.
+    /// The counts and errors of an ingest request.
     var ingestResult: IngestResult?
 
     static let contentType = "application/problem+json"
@@ -100,7 +100,10 @@ struct HTTPProblem: Error, Equatable {
             json.member("status", status)
             json.member("code", code)
             json.member("detail", detail)
-            ingestResult?.write(to: &json)
+            if let ingestResult {
+                ingestResult.write(to: &json)
+                json.member("unconfirmed", ingestResult.unconfirmed)
+            }
             json.member("request_id", requestID)
         }
         return bytes

@@ -44,7 +44,7 @@ extension HTTPRoute {
         .problem(403, "The user may write none of the keys."),
         .problem(409, "The Idempotency-Key was used with another body or other parameters."),
         .problem(413, "The body is too large."),
-        .problem(422, "A parameter is invalid, or every document was rejected."),
+        .problem(422, "A parameter or the encoding is invalid, or every document was rejected."),
         .problem(429, "A rate limit was reached.", headers: retryAfter),
         .problem(503, "Some documents may not be stored; repeat the request.", headers: retryAfter),
     ]

@@ -41,7 +41,7 @@ extension HTTPProblem {
     static func retryLater(_ failure: Failure) -> HTTPProblem {
         HTTPProblem(
             503, failure.code.rawValue,
-            "\(failure.cause); some documents may be stored, repeat the request",
+            "\(failure.cause); repeat the request",
             headers: [HTTPHeader("retry-after", "1")])
     }
 
@@ -49,10 +49,16 @@ extension HTTPProblem {
     static func allRejected(_ result: IngestResult) -> HTTPProblem {
         let isDenied = result.errors.contains { $0.code == IngestError.permissionDenied }
         let first = result.errors.first.map { " (line \($0.line): \($0.reason))" } ?? ""
-        var problem = HTTPProblem(
+        return HTTPProblem(
             isDenied ? 403 : 422, isDenied ? IngestError.permissionDenied : "documents-rejected",
             "every document was rejected\(first); nothing was written")
-        problem.ingestResult = result
-        return problem
+    }
+
+    /// Adds what an ingest request has written before it failed.
+    mutating func report(_ progress: IngestResult) {
+        ingestResult = progress
+        guard progress.stored + progress.unconfirmed > 0 else { return }
+        detail += "; \(progress.stored) documents were stored"
+        if progress.unconfirmed > 0 { detail += ", and \(progress.unconfirmed) more may be" }
     }
 }
