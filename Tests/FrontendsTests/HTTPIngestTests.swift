@@ -242,4 +242,16 @@ struct HTTPIngestTests {
         let response = fixture.post("", "bad\n{}\n{}")
         #expect(response.has(503, #""stored":0,"rejected":1"#, #""unconfirmed":2,"#))
     }
+
+    @Test("a nearly full node stores all of a request without keys or nothing, also if it recurs")
+    func nearlyFullNode() {
+        let test = TestNode { $0.limits.maxMemory = 16 << 20 }
+        let fixture = IngestFixture(test)
+        #expect(fixture.post("key=id", IngestFixture.lines(0..<160, padding: 50_000)).status == 200)
+        let small = IngestFixture.lines(0..<10, padding: 30_000)
+        for _ in 0..<2 { #expect(fixture.post("", small).has(200, #""stored":10,"#)) }
+        let response = fixture.post("", IngestFixture.lines(0..<100, padding: 50_000))
+        #expect(response.has(503, "overloaded", #""stored":0,"#))
+        #expect(fixture.keyCount() == 180 && test.metrics.http.bufferedBytes == 0)
+    }
 }

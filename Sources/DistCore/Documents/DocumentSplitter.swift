@@ -127,6 +127,9 @@ package struct DocumentSplitter: Sendable {
         ready.reduce(current.documents.bytes.count) { $0 + $1.documents.size }
     }
 
+    /// The number of complete documents that have not been taken.
+    package var heldCount: Int { ready.reduce(current.documents.count) { $0 + $1.documents.count } }
+
     package var hasBatch: Bool { !ready.isEmpty }
 
     /// Removes and returns the oldest closed batch.

@@ -76,6 +76,8 @@ struct IngestQueue {
     var lastStemTime: UInt64 = 0
     /// The HTTP requests that `--ingest-rate` still allows; nil before the first.
     var budget: RequestBudget?
+    /// When a batch or a request was last refused because of overload or for lack of space.
+    var lastRefusal: Instant?
     private var lastID: UInt64 = 0
 
     /// The position of the oldest batch that has documents to start.

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineStorage
 
 /// Coordinates batches of documents (design decision 0080): admission, scheduling and replies.
 extension Node {
@@ -24,6 +25,39 @@ extension Node {
         let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
         return Failure(.rateLimited, cause: cause, outcome: .notApplied)
     }
+
+    /// Returns whether space is so short that a request with generated keys must be read to its end
+    /// before its first write (design decision 0121). This node's free space stands for that of
+    /// every member, because such keys spread evenly.
+    ///
+    /// - Parameters:
+    ///   - size: The bytes of the documents so far, each with the prefix of its key.
+    ///   - count: The number of those documents.
+    ///   - isStream: Whether the body may never end. It is held only after a recent refusal.
+    /// - Throws: A failure if the documents do not fit.
+    package mutating func mustHoldIngest(size: Int, count: Int, isStream: Bool) throws(Failure)
+        -> Bool
+    {
+        let (now, free) = (context.now.instant, replica.freeSpace(context).memory)
+        let capacity = replica.store.maxUsedBytes ?? Int.max
+        let hasRefused = ingest.lastRefusal.map { now - $0 < .seconds(300) } ?? false
+        guard free < min(capacity / 2, Self.maxHeldSize), !isStream || hasRefused,
+            let topology = context.topology
+        else { return false }
+        let replicas = topology.owners(of: Partition(number: 0)).count
+        let room = max(0, free * topology.members.count / max(1, replicas) - ingest.bytes)
+        guard room < Self.maxHeldSize else { return false }
+        // A quarter is added for the search index and for uneven placement.
+        let need = (size + count * Self.documentOverhead) / 4 * 5
+        guard need > room else { return true }
+        ingest.lastRefusal = now
+        let cause = "the documents need \(need) bytes or more, and only \(room) are free"
+        throw Failure(.overloaded, cause: cause, outcome: .notApplied)
+    }
+
+    private static let maxHeldSize = 64 << 20
+    /// Approximate bytes of a generated key, a record's header and its index entry.
+    private static let documentOverhead = 104
 
     mutating func begin(_ batch: IngestBatch, _ id: RequestID, deadline: Duration?) {
         guard context.topology != nil else {
@@ -103,6 +137,7 @@ extension Node {
             return context.reply(.ingested(result), to: run.request)
         }
         context.metrics.ingest.failedBatches += 1
+        if failure.code == .overloaded { ingest.lastRefusal = context.now.instant }
         if run.batch.acceptsPartialResult {
             result.unconfirmed = run.next - result.stored - result.rejected
             result.failure = failure

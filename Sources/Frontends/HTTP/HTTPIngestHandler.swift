@@ -7,6 +7,8 @@ import GrepvineTransport
 struct HTTPIngestHandler: HTTPHandler {
     static let maxParameterLength = 1024
     private static let maxBatchesInFlight = 6
+    /// The age after which a body without a length is no longer held.
+    private static let maxStreamDelay = Duration.seconds(5)
 
     /// A batch without documents that holds the request's parameters.
     private var template: IngestBatch
@@ -17,6 +19,9 @@ struct HTTPIngestHandler: HTTPHandler {
     private var inFlight: [UInt64: (size: Int, count: Int)] = [:]
     /// Whether the splitter has received the whole body.
     private var isSplit = false
+    /// Whether the batches stay in the splitter until it is known that all of them fit. A repeat
+    /// gets new keys, so a request that is stored in part would leave copies.
+    private var isHolding = false
     private var result = IngestResult()
     private var failure: HTTPProblem?
     private var reservedBytes = 0
@@ -26,6 +31,7 @@ struct HTTPIngestHandler: HTTPHandler {
         idempotent = try IdempotentIngest(call, template)
         template.scope = call.caller.ingestScope
         template.acceptsPartialResult = true
+        if case .generated = template.keys { isHolding = idempotent == nil }
     }
 
     var progress: IngestResult? {
@@ -35,7 +41,8 @@ struct HTTPIngestHandler: HTTPHandler {
     }
 
     var wantsBody: Bool {
-        failure == nil && !splitter.hasBatch && inFlight.count < Self.maxBatchesInFlight
+        failure == nil && (isHolding || !splitter.hasBatch)
+            && inFlight.count < Self.maxBatchesInFlight
     }
 
     mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -58,10 +65,11 @@ struct HTTPIngestHandler: HTTPHandler {
     ) throws(HTTPProblem) {
         if idempotent?.append(body) == nil {
             splitter.append(body)
+            try checkSpace(call, &node)
             submitBatches(&call, &node)
             // `resume` submits the first documents even if the client sends no more for a while.
             // A yield restarts the client timeout, so a part of a document must not cause one.
-            if inFlight.isEmpty, splitter.canFlush { call.yield() }
+            if !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
         }
         try updateReservation(&call, &node)
     }
@@ -71,7 +79,8 @@ struct HTTPIngestHandler: HTTPHandler {
     {
         guard idempotent?.claim(&call, &node) == nil else { return }
         splitter.finish()
-        isSplit = true
+        try checkSpace(call, &node)
+        (isSplit, isHolding) = (true, false)
         try proceed(&call, &node, &output)
     }
 
@@ -83,7 +92,7 @@ struct HTTPIngestHandler: HTTPHandler {
     mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
     {
-        if inFlight.isEmpty, idempotent == nil { splitter.flush() }
+        if !isHolding, inFlight.isEmpty, idempotent == nil { splitter.flush() }
         try proceed(&call, &node, &output)
     }
 
@@ -138,8 +147,21 @@ struct HTTPIngestHandler: HTTPHandler {
         call.yield()
     }
 
+    /// Refuses held documents that do not fit, and releases them if there is plenty of space.
+    private mutating func checkSpace(_ call: HTTPCall, _ node: inout Node) throws(HTTPProblem) {
+        guard isHolding else { return }
+        let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
+        let size = splitter.heldBytes + count * template.prefix.count
+        do throws(Failure) {
+            isHolding = try node.mustHoldIngest(size: size, count: count, isStream: isStream)
+        } catch {
+            throw HTTPProblem.retryLater(error)
+        }
+        if isStream, node.now.instant - call.started > Self.maxStreamDelay { isHolding = false }
+    }
+
     private mutating func submitBatches(_ call: inout HTTPCall, _ node: inout Node) {
-        while failure == nil, inFlight.count < Self.maxBatchesInFlight,
+        while !isHolding, failure == nil, inFlight.count < Self.maxBatchesInFlight,
             let next = splitter.nextBatch()
         {
             result.add(next.rejections)
