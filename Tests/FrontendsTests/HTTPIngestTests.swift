@@ -254,4 +254,14 @@ struct HTTPIngestTests {
         #expect(response.has(503, "overloaded", #""stored":0,"#))
         #expect(fixture.keyCount() == 180 && test.metrics.http.bufferedBytes == 0)
     }
+
+    @Test("refused requests are counted, including uploads to an unknown path")
+    func refusedRequests() {
+        let fixture = IngestFixture(TestNode())
+        #expect(fixture.post("", "{}").status == 200)
+        #expect(fixture.clients[0].get("/favicon.png").status == 404)
+        #expect(fixture.post("", "{}", ["Content-Encoding: zstd"]).status == 415)
+        #expect(fixture.clients[0].call("POST /logs", body: "{}").status == 404)
+        #expect(fixture.nodes[0].metrics.ingest.refusedRequests == 2)
+    }
 }

@@ -345,6 +345,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: grepvine_ingest_refused_requests_total{cluster="c", instance="a"}
+        values: 0x5 1x4
+    alert_rule_test:
+      - {alertname: GrepvineIngestRefused, eval_time: 5m, exp_alerts: []}
+      - alertname: GrepvineIngestRefused
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: Cluster c has refused ingest requests.
+              runbook_url: docs/troubleshooting.md#grepvineingestrefused
+
+  - interval: 1m
+    input_series:
       - series: grepvine_replica_lag_seconds{cluster="c", instance="a", peer="n3"}
         values: 0+60x20
       - series: grepvine_replica_lag_seconds{cluster="c", instance="a", peer="n2"}

@@ -200,6 +200,14 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has rejected ingested documents."
           runbook_url: docs/troubleshooting.md#grepvineingestrejections
 
+      - alert: GrepvineIngestRefused
+        expr: sum by (cluster) (rate(grepvine_ingest_refused_requests_total[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has refused ingest requests."
+          runbook_url: docs/troubleshooting.md#grepvineingestrefused
+
   - name: grepvine-replication
     rules:
       - alert: GrepvineReplicaLag

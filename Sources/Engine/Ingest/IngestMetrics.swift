@@ -8,6 +8,7 @@ package struct IngestMetrics: Sendable {
     package var failedBatches: UInt64 = 0
     package var repeatedRequests: UInt64 = 0
     package var limitedRequests: UInt64 = 0
+    package var refusedRequests: UInt64 = 0
     /// The time from accepting each batch until all of its writes were answered.
     private(set) var durations = LatencyHistogram()
     /// The start times of the batches that finished at `finishedAt` and are not yet in `durations`.
@@ -59,6 +60,10 @@ extension PrometheusRenderer {
         report.counter(
             "ingest_limited_requests_total",
             "Ingest requests that were refused because of --ingest-rate.", metrics.limitedRequests)
+        report.counter(
+            "ingest_refused_requests_total",
+            "Ingest requests that got an error, and POST or PUT requests that matched no route.",
+            metrics.refusedRequests)
         report.gauge(
             "ingest_pending_bytes", "Bytes of documents that wait for their writes to complete.",
             node.ingest.bytes)

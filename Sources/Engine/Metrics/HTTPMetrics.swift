@@ -61,6 +61,13 @@ extension Node {
     package mutating func record(_ request: HTTPRequestRecord) {
         context.metrics.http.responses[request.route ?? "none", default: [:]][
             request.status, default: 0] += 1
+        // A log shipper with a wrong URL or protocol reaches no route.
+        let isUpload = request.method == "POST" || request.method == "PUT"
+        if isUpload, request.status >= 400, request.status != 499,
+            (request.route ?? "ingest") == "ingest"
+        {
+            context.metrics.ingest.refusedRequests += 1
+        }
         guard !request.isRoutine || (400..<500).contains(request.status) else { return }
         let instant = now.instant
         let suppressed =
