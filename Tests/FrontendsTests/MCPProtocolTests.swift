@@ -124,6 +124,27 @@ struct MCPProtocolTests {
         #expect(try http.tool(tool, arguments).error == "bad-request")
     }
 
+    @Test("every optional argument can be null, and its schema says so")
+    func strictSchemas() throws {
+        let http = TestHTTPClient(TestNode { $0.allowsMCPWrites = true })
+        let calls: [(MCPTool, [String: String])] = [
+            (.write, ["key": "k", "content": "a"]), (.grep, ["pattern": "a"]), (.list, [:]),
+            (.edit, ["key": "k", "old_text": "a", "new_text": "b"]), (.read, ["key": "k"]),
+            (.delete, ["key": "k"]), (.delete, ["prefix": "k"]),
+        ]
+        for (tool, given) in calls {
+            var members: [String] = []
+            for parameter in tool.parameters {
+                let types = parameter.schema.json["anyOf"]?.items ?? []
+                #expect(types.contains(OpenAPISchema.null.json) != parameter.isRequired)
+                let value = given[parameter.name].map { "\"\($0)\"" } ?? "null"
+                members.append("\"\(parameter.name)\":\(value)")
+            }
+            let result = try http.tool(tool.name, members.joined(separator: ","))
+            #expect(result.error == nil)
+        }
+    }
+
     @Test("a token confines every tool to its prefix (U1)")
     func confinement() throws {
         let node = try SecureTestNode()

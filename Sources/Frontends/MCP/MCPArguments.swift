@@ -33,6 +33,7 @@ struct MCPParameter: Sendable {
     static let cursor = MCPParameter(
         "cursor", "The cursor of the previous result. Repeat the other arguments unchanged.")
 
+    /// An optional argument allows null, because strict agent libraries send every argument.
     var schema: OpenAPISchema {
         let type: OpenAPISchema =
             switch kind {
@@ -41,7 +42,7 @@ struct MCPParameter: Sendable {
             case .integer(let range): .integer(in: range)
             case .choice(let values): .enumeration(values)
             }
-        return type.described(description)
+        return (isRequired ? type : type.orNull).described(description)
     }
 
     fileprivate func check(_ value: JSONValue) throws(Failure) {
