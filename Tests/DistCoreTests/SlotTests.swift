@@ -14,6 +14,18 @@ struct SlotTests {
     }
 
     @Test(
+        "the prefix of a database is not hashed",
+        arguments: [
+            ("@db1/a", "a"), ("@db15/a{b}", "b"), ("@db10/", ""), ("@db2/@db1/a", "@db1/a"),
+            ("@db0/a", "@db0/a"), ("@db01/a", "@db01/a"), ("@db16/a", "@db16/a"),
+            ("@db/a", "@db/a"), ("@db12", "@db12"),
+        ])
+    func databases(key: String, hashed: String) {
+        let slot = Slot(of: Key(key)).number
+        #expect(slot == Self.reference(hashed))
+    }
+
+    @Test(
         "only the hash tag is hashed if a key has one",
         arguments: [
             ("{user1000}.following", "user1000"), ("{user1000}.followers", "user1000"),

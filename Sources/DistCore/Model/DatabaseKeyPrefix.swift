@@ -1,5 +1,5 @@
 /// Maps Redis's numbered databases (SELECT) to key prefixes. Database 0 has no prefix and database
-/// 1 uses `@db1/`, so replication and placement treat all keys alike.
+/// 1 uses `@db1/`, so replication treats all keys alike. The prefix does not affect a key's slot.
 package enum DatabaseKeyPrefix {
     package static let count = 16
 
@@ -22,12 +22,19 @@ package enum DatabaseKeyPrefix {
 
     /// Returns the number of a key's database, and the offset at which its name starts.
     package static func split(_ key: RawSpan) -> (database: Int, nameStart: Int) {
-        guard key.byteCount > marker.count, key[0] == UInt8(ascii: "@") else { return (0, 0) }
-        var head: [UInt8] = []
-        for index in 0..<min(key.byteCount, 8) { head.append(key[index]) }
-        let number = number(of: head)
-        guard (1..<count).contains(number), head.starts(with: prefix(number)) else { return (0, 0) }
-        return (number, prefix(number).count)
+        guard key.byteCount > 4, key[0] == UInt8(ascii: "@"), key[1] == UInt8(ascii: "d"),
+            key[2] == UInt8(ascii: "b")
+        else { return (0, 0) }
+        var (number, offset) = (0, 3)
+        while offset < key.byteCount {
+            let byte: UInt8 = key[offset]
+            offset += 1
+            if byte == UInt8(ascii: "/"), number > 0 { return (number, offset) }
+            guard (48...57).contains(byte) else { break }
+            number = number * 10 + Int(byte - 48)
+            guard (1..<count).contains(number) else { break }
+        }
+        return (0, 0)
     }
 
     /// Returns the number of the database that a key belongs to.

@@ -12,9 +12,16 @@ package struct Slot: Hashable, Comparable, Sendable {
 
     package init(of key: Key) { unsafe self.init(of: key.bytes.span.bytes) }
 
-    /// Computes the slot from the CRC16 (XMODEM) of the key, or of its `{hash tag}` if it has a
-    /// non-empty one.
+    /// Computes the slot of a stored key. A name has the same slot in every database.
     package init(of key: RawSpan) {
+        let start = DatabaseKeyPrefix.split(key).nameStart
+        self.init(ofName: key.extracting(start..<key.byteCount))
+    }
+
+    /// Computes the slot as a Redis client does: from the CRC16 (XMODEM) of the name, or of its
+    /// `{hash tag}` if it has a non-empty one.
+    @inline(__always)
+    package init(ofName key: RawSpan) {
         // A single pass computes the CRC and detects a `{`, which few keys contain.
         let (crc, hasBrace) = CRC16.checksum(key)
         number = (hasBrace ? Self.taggedChecksum(key) : crc) & 16_383
