@@ -6,7 +6,7 @@ struct PartitionCounters {
     var values = 0
     /// The number of values that are chunks of large collections, commit or system records.
     var internalValues = 0
-    /// The number of internal values with an expiry. Only the store's totals count them.
+    /// The number of internal values with an expiry.
     var expiringInternalValues = 0
     /// The number of values in databases other than 0 (`DatabaseKeyPrefix`).
     var otherDatabaseValues = 0

@@ -177,7 +177,10 @@ extension RecordStore {
         if source.contentType.isHidden {
             partitions[number].internalValues += 1
             totals.internalValues += 1
-            if expiry != 0 { totals.expiringInternalValues += 1 }
+            if expiry != 0 {
+                partitions[number].expiringInternalValues += 1
+                totals.expiringInternalValues += 1
+            }
         } else if source.key.first == Self.databasePrefix {
             addToCounters(source.key, number, expires: expiry != 0, by: 1)
         }
@@ -196,7 +199,10 @@ extension RecordStore {
         if record.contentType.isHidden {
             partitions[partition].internalValues -= 1
             totals.internalValues -= 1
-            if expiry != 0 { totals.expiringInternalValues -= 1 }
+            if expiry != 0 {
+                partitions[partition].expiringInternalValues -= 1
+                totals.expiringInternalValues -= 1
+            }
         } else if record.key.first == Self.databasePrefix {
             addToCounters(record.key, partition, expires: expiry != 0, by: -1)
         }
@@ -211,8 +217,11 @@ extension RecordStore {
         let database = DatabaseKeyPrefix.number(of: Array(key.prefix(8)))
         guard database > 0 else { return }
         partitions[partition].otherDatabaseValues += difference
-        databases[database, default: DatabaseSize()].keys += difference
-        if expires { databases[database]?.expiring += difference }
+        if databases[database] == nil {
+            databases[database] = Array(repeating: DatabaseSize(), count: Partition.count)
+        }
+        databases[database]?[partition].keys += difference
+        if expires { databases[database]?[partition].expiring += difference }
     }
 }
 

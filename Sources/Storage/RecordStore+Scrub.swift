@@ -32,6 +32,7 @@ extension RecordStore {
         totals.tombstoneBytes += recomputed.tombstoneBytes - current.tombstoneBytes
         totals.expiring += recomputed.expiring - current.expiring
         totals.largeValues += recomputed.largeValues - current.largeValues
+        recomputed.expiringInternalValues = current.expiringInternalValues
         (recomputed.internalValues, recomputed.otherDatabaseValues) = (
             current.internalValues, current.otherDatabaseValues
         )

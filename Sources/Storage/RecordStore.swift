@@ -14,8 +14,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var segments: SegmentTable
     let partitions: UnsafeMutablePointer<PartitionCounters>
     var totals = PartitionCounters()
-    /// The key counts of databases other than 0, by database number.
-    package internal(set) var databases: [Int: DatabaseSize] = [:]
+    /// The key counts of databases other than 0, by database number and then by partition.
+    var databases: [Int: [DatabaseSize]] = [:]
     var compactor = CompactionState()
     var expiryScan = ExpiryScan()
     var evictor: EvictionScanState
@@ -85,6 +85,28 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         return state.values - state.internalValues
     }
 
+    /// Returns the key counts of the given partitions, by database number.
+    package func databaseSizes(in selection: [Partition]) -> [Int: DatabaseSize] {
+        var zero = DatabaseSize()
+        for partition in selection {
+            let state = partitions[Int(partition.number)]
+            zero.keys += liveKeys(in: partition)
+            zero.expiring += state.expiring - state.expiringInternalValues
+        }
+        var sizes: [Int: DatabaseSize] = [:]
+        for (database, counts) in databases {
+            var size = DatabaseSize()
+            for partition in selection {
+                size.keys += counts[Int(partition.number)].keys
+                size.expiring += counts[Int(partition.number)].expiring
+            }
+            zero.expiring -= size.expiring
+            sizes[database] = size
+        }
+        sizes[0] = zero
+        return sizes
+    }
+
     package func tombstones(in partition: Partition) -> Int {
         partitions[Int(partition.number)].tombstones
     }
@@ -148,6 +170,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         segments.removeAll()
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
+        databases = [:]
         chunkDirectory = ChunkDirectory()
         collections.removeAll()
         compactor.reset()

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// A PUBSUB subcommand, which is evaluated across all nodes.
+/// A PUBSUB subcommand, which in proxy mode is evaluated across all nodes.
 package enum SubscribersQuery: Hashable, Sendable {
     /// NUMSUB: the number of subscribers to each of these channels.
     case channels([[UInt8]])
@@ -141,10 +141,17 @@ struct PendingSubscribersQuery {
 }
 
 extension PubSub {
+    /// Answers PUBSUB. In cluster mode it covers only this node, because clients ask every node.
     package mutating func pollSubscribers(
         _ query: SubscribersQuery, _ request: RequestID, _ context: inout NodeContext
     ) {
-        pollSubscribers(query, for: .client(request), &context)
+        guard context.configuration.respMode == .cluster else {
+            return pollSubscribers(query, for: .client(request), &context)
+        }
+        let local = PendingSubscribersQuery(
+            requester: .client(request), query: query, waiting: [],
+            counts: subscriptions.counts(query))
+        local.finish(&context)
     }
 
     mutating func pollSubscribers(

@@ -3,7 +3,8 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Keyspace notifications. Subscribers to channels such as `__keyevent@0__:expired` are notified of
-/// keys written, deleted or expired on any node.
+/// keys written, deleted or expired on any node. In cluster mode they are notified only of the keys
+/// whose master is their node, because cluster clients subscribe on every master.
 extension PubSub {
     /// Internal channel on which a node announces that it has subscribers to keyspace
     /// notifications. A non-empty payload requests write events as well as deletions and
@@ -40,7 +41,7 @@ extension PubSub {
     /// connected may become a master before the next periodic announcement.
     func announceInterest(to peer: NodeID, _ context: inout NodeContext) {
         let filter = subscriptions.keyEventFilter
-        guard filter > .none else { return }
+        guard filter > .none, context.configuration.respMode == .proxy else { return }
         let payload: [UInt8] = filter == .writes ? [1] : []
         let message = PublishMessage(channel: Self.interestChannel, payload: payload)
         _ = context.send(message, context.nextID(), to: peer)
@@ -117,9 +118,21 @@ extension PubSub {
         let event = Array(event.utf8)
         let channel = Array("__keyspace@\(database)__:".utf8) + name
         if channel.count <= TransactionContext.maxChannelLength {
-            publish(event, to: channel, nil, &context)
+            notify(event, on: channel, &context)
         }
-        publish(name, to: Array("__keyevent@\(database)__:".utf8) + event, nil, &context)
+        notify(name, on: Array("__keyevent@\(database)__:".utf8) + event, &context)
+    }
+
+    /// In cluster mode, a notification leaves the node only if a peer in proxy mode has asked.
+    private mutating func notify(
+        _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
+    ) {
+        let isWantedByPeer = context.now.instant < peerInterestUntil
+        if context.configuration.respMode == .proxy || isWantedByPeer {
+            publish(payload, to: channel, nil, &context)
+        } else {
+            _ = deliverLocally(payload, on: channel, &context)
+        }
     }
 }
 

@@ -60,7 +60,7 @@ package struct PubSub {
         context.peers.all.filter(\.isReachable).map(\.id)
     }
 
-    private mutating func deliverLocally(
+    mutating func deliverLocally(
         _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
     ) -> Int {
         let receivers = subscriptions.subscribers(to: channel)

@@ -82,7 +82,7 @@ extension Node {
 
     /// The partitions whose local records do not count as this node's keys, because they are still
     /// being copied or wait to be dropped.
-    package var unownedPartitions: [Partition] {
+    private var unownedPartitions: [Partition] {
         Partition.all.filter { !context.isEstablishedOwner(of: $0) }
     }
 

@@ -203,20 +203,8 @@ enum InfoReport {
 
     /// Lists the databases that have keys. Those that `scope` covers only in part are left out.
     private static func keyspace(_ node: borrowing Node, _ scope: KeyScope?) -> String {
-        let store = node.replica.store.statistics
-        var databases = node.replica.store.databases
-        databases[0] = databases.values.reduce(
-            into: DatabaseSize(keys: store.liveKeys, expiring: store.expiringKeys)
-        ) {
-            $0.keys -= $1.keys
-            $0.expiring -= $1.expiring
-        }
-        let unowned = node.unownedPartitions.reduce(0) { $0 + node.store.liveKeys(in: $1) }
-        if var size = databases[0] {
-            size.keys -= unowned
-            size.expiring = min(size.expiring, size.keys)
-            databases[0] = size
-        }
+        let partitions = Partition.all.filter { node.reportsKeys(in: $0) }
+        var databases = node.replica.store.databaseSizes(in: partitions)
         if let scope {
             databases = databases.filter { scope.covers(DatabaseSet(database: $0.key)) }
         }

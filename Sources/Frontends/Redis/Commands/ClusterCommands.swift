@@ -74,7 +74,8 @@ enum ClusterCommands {
         let subcommand = String(argument: arguments[1]).uppercasedKeyword
         switch (subcommand, arguments.count) {
         case ("KEYSLOT", 3):
-            client.reply(&output) { $0.appendInteger(Int(Slot(of: arguments[2].bytes).number)) }
+            let slot = Slot(ofName: arguments[2].bytes)
+            client.reply(&output) { $0.appendInteger(Int(slot.number)) }
         case ("COUNTKEYSINSLOT", 3), ("GETKEYSINSLOT", 4):
             guard let number = UInt16(String(argument: arguments[2])), number < Slot.count else {
                 return client.reply(&output) { $0.appendError("ERR Invalid slot") }
@@ -84,7 +85,9 @@ enum ClusterCommands {
                 return client.reply(&output) { $0.appendError("ERR Invalid number of keys") }
             }
             let scope = client.scope(of: arguments)
-            let keys = Self.keys(in: Slot(number: number), within: scope, limit: limit, node)
+            let keys = Self.keys(
+                in: Slot(number: number), of: client.state.database, within: scope, limit: limit,
+                node)
             client.reply(&output) {
                 guard arguments.count == 4 else { return $0.appendInteger(keys.count) }
                 $0.appendArrayHeader(keys.count)
@@ -143,19 +146,20 @@ enum ClusterCommands {
         }
     }
 
-    /// Returns up to `limit` live keys of `slot` from the local store.
+    /// Returns up to `limit` live keys of one slot and database from the local store.
     private static func keys(
-        in slot: Slot, within scope: KeyScope?, limit: Int, _ node: borrowing Node
+        in slot: Slot, of database: Int, within scope: KeyScope?, limit: Int, _ node: borrowing Node
     ) -> [[UInt8]] {
         var keys: [[UInt8]] = []
-        guard limit > 0, node.context.isEstablishedOwner(of: slot.partition) else { return keys }
+        guard limit > 0, node.reportsKeys(in: slot.partition) else { return keys }
         let now = node.now.wall
         _ = node.replica.store.scan(in: slot.partition) { record in
             guard record.isLive(at: now), !record.contentType.isHidden,
                 Slot(of: record.key.bytes) == slot, keys.count < limit,
-                scope?.contains(record.key.bytes) ?? true
+                scope?.contains(record.key.bytes) ?? true,
+                let name = DatabaseKeyPrefix.name(of: Array(record.key), in: database)
             else { return keys.count < limit }
-            keys.append(Array(record.key))
+            keys.append(name)
             return keys.count < limit
         }
         return keys
@@ -222,6 +226,15 @@ extension NodeID {
 }
 
 extension Node {
+    /// Whether INFO and CLUSTER report a partition's keys as this node's. In cluster mode only the
+    /// master does so, because clients add up the replies of all nodes.
+    func reportsKeys(in partition: Partition) -> Bool {
+        guard context.configuration.respMode == .cluster else {
+            return context.isEstablishedOwner(of: partition)
+        }
+        return context.master(of: partition, replica) == context.id
+    }
+
     /// Returns true if requests for `partition` get a MOVED redirection.
     @inline(__always)
     func redirects(_ partition: Partition) -> Bool {

@@ -43,8 +43,7 @@ enum PubSubCommands {
         ) { publish($0, $1, node: &$2, output: &$3) },
         RESPCommandSpec(
             "pubsub", -2, "pubsub",
-            "Inspects Pub/Sub across the cluster: CHANNELS, NUMSUB, NUMPAT,"
-                + " SHARDCHANNELS, SHARDNUMSUB."
+            "Inspects subscriptions: CHANNELS, NUMSUB, NUMPAT, SHARDCHANNELS, SHARDNUMSUB."
         ) {
             pubsub($0, $1, node: &$2, output: &$3)
         },
@@ -126,7 +125,7 @@ enum PubSubCommands {
         }
     }
 
-    /// Implements the PUBSUB subcommands, which report on the subscribers of all nodes.
+    /// Implements the PUBSUB subcommands.
     private static func pubsub(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
         output: inout IOBuffer
