@@ -48,7 +48,7 @@ struct DocumentScanner {
 
     init(_ task: SearchTask) throws(PatternError) {
         self.task = task
-        selector = try DocumentSelector(task.query)
+        selector = DocumentSelector(task.query)
         matcher = try LineMatcher(task.query)
         requiresMatchingLine = task.query.requiresMatchingLine
         countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine

@@ -58,7 +58,7 @@ struct KeyCommandTests {
         #expect(
             unconfirmed.errors.contains(
                 "4 keys would be deleted; nothing was deleted; use --yes to confirm"))
-        #expect(await node.run("del", "--prefix=a/", "-g", "!b/", "--yes").output == "3\n")
+        #expect(await node.run("del", "--prefix=a/", "-g", "!*/b/*", "--yes").output == "3\n")
         #expect(await node.run("keys").output == "a/b/3\nb/1\n")
         #expect(await node.run("del", "--prefix", "a/", "b/1").code == .failure)
         #expect(await node.run("del").code == .failure)

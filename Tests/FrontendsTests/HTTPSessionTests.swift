@@ -77,7 +77,7 @@ struct HTTPSessionTests {
             RejectionCase.grep + "a&count&files", 400, "bad-request",
             "count and files are mutually exclusive"),
         .get(RejectionCase.grep + "a&cursor=AbC", 400, "bad-cursor", "cursor is corrupt"),
-        .get(RejectionCase.grep + "a&glob=%5B", 400, "bad-pattern", "glob"),
+        .get(RejectionCase.grep + "a&db=16", 400, "bad-request", "db is 16"),
         .post("", "invalid JSON at byte 0: expected a value"),
         .post("[]", "invalid JSON at byte 0: expected an object"),
         .post("{\"pattern\":1}", "pattern must be a string, got a number"),

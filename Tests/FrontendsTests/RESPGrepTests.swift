@@ -43,7 +43,7 @@ struct RESPGrepTests {
 
     @Test(
         "GREP searches only the selected database and names keys as GET takes them",
-        arguments: [[], ["PREFIX", "a/"], ["GLOB", "/a/*"]], ["0", "1", "12"])
+        arguments: [[], ["PREFIX", "a/"], ["GLOB", "a*"]], ["0", "1", "12"])
     func databases(options: [String], database: String) {
         let client = TestRedisClient(TestNode())
         for number in ["0", "1", "12"] {
@@ -141,7 +141,7 @@ struct RESPGrepTests {
             ("GREP a WORD WORD", "word is specified more than once"),
             ("GREP a NEAR b", "unknown option 'near'"),
             ("GREP a TYPE xml", "type is 'xml', it must be bytes, text or json"),
-            ("GREP a GLOB [", "glob"), ("GREP a CURSOR b", "cursor is corrupt"),
+            ("GREP a DB 1", "use SELECT"), ("GREP a CURSOR b", "cursor is corrupt"),
             ("GREP a CURSOR", "cursor requires a value"),
             ("GREP a JSONPATH x", "a JSON path begins with $"),
             ("GREP a JSONPATH $.a=='x JSONPATH $.b'", "expected =="),

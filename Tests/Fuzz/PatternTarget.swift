@@ -14,7 +14,7 @@ enum PatternTarget: FuzzTarget {
         let subject = input[1]
         switch Language(rawValue: input.options & 7) {
         case .glob:
-            guard let globs = try? KeyGlobs([input.text(0)]) else { return }
+            guard let globs = try? PathGlobs([input.text(0)]) else { return }
             _ = (globs.admits(subject), globs.excludes(directory: subject))
         case .redisGlob: _ = RedisGlob.matches(input[0][...], subject[...])
         case .jsonPath: _ = (try? JSONFilter(input.text(0)))?.matches(subject.span.bytes)

@@ -33,9 +33,9 @@ struct FilterTests {
         GlobCase(globs: ["{a,{b,c}d}"], admitted: ["a", "bd", "cd"], rejected: ["b", "ad"]),
     ]
 
-    @Test("globs select the same keys as ripgrep's -g", arguments: globCases)
+    @Test("globs select the same paths as ripgrep's -g", arguments: globCases)
     func globs(_ example: GlobCase) throws {
-        let globs = try KeyGlobs(example.globs)
+        let globs = try PathGlobs(example.globs)
         for key in example.admitted { #expect(globs.admits(key.utf8), "\(example.globs) \(key)") }
         for key in example.rejected { #expect(!globs.admits(key.utf8), "\(example.globs) \(key)") }
     }
@@ -49,7 +49,7 @@ struct FilterTests {
     func hostileGlobs() throws {
         let many = String(repeating: "{a,b}", count: 20)
         #expect(throws: PatternError.self) { try GlobPattern(many) }
-        let stars = try KeyGlobs([String(repeating: "*a", count: 400)])
+        let stars = try PathGlobs([String(repeating: "*a", count: 400)])
         #expect(!stars.admits(String(repeating: "a", count: 300).utf8))
     }
 
@@ -144,13 +144,13 @@ struct FilterTests {
     }
 
     @Test("a document must satisfy every condition of a query")
-    func selector() throws {
+    func selector() {
         var query = GrepQuery("x")
         query.keyPrefix = Array("logs/".utf8)
         query.filter.globs = ["*.json"]
         query.filter.contentType = .json
         query.filter.notBefore = WallTime(milliseconds: 100)
-        let selector = try DocumentSelector(query)
+        let selector = DocumentSelector(query)
         func admits(_ key: String, _ type: ContentType, _ time: Int64) -> Bool {
             Array(key.utf8).withUnsafeBytes {
                 selector.admits(

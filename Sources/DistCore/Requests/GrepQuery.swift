@@ -79,7 +79,7 @@ public struct GrepQuery: Hashable, Sendable {
     /// Restricts the search to keys that begin with these bytes. The default, an empty prefix,
     /// selects all keys.
     public var keyPrefix: [UInt8] = []
-    /// The Redis database to search, or nil for all keys. Globs apply to names within the database.
+    /// The Redis database to search, whose prefix `keyPrefix` includes; nil if none was given.
     package var database: Int?
     /// Further conditions that a document must meet to be searched. The default has none.
     public var filter = GrepFilter()
@@ -183,9 +183,10 @@ extension GrepQuery {
 /// Conditions that select the documents to search. A document is searched only if it meets all of
 /// them. By default there are none.
 public struct GrepFilter: Hashable, Sendable {
-    /// Glob patterns for keys, like ripgrep's `-g` for paths. The last matching glob decides, and a
-    /// glob that begins with `!` excludes the key. At most `maxGlobs` globs of `maxTextLength`
-    /// bytes each are allowed.
+    /// Patterns for key names, as in Redis's `KEYS`. The last matching glob decides, and a glob
+    /// that begins with `!` excludes the key. Any other glob limits the search to database 0, or to
+    /// the database that a `GrepQuery.keyPrefix` such as `@db1/` names. At most `maxGlobs` globs of
+    /// `maxTextLength` bytes each are allowed.
     public var globs: [String] = []
     /// Selects documents with this content type.
     public var contentType: GrepvineContentType?

@@ -21,8 +21,8 @@ struct ChunkPresenceCheck {
         guard !query.selectsEveryDocument else { return incomplete }
         unverified.formUnion(store.collections.roots(changedAfter: lastChange))
         lastChange = store.collections.lastChange
-        guard !unverified.isEmpty, let selector = try? DocumentSelector(query)
-        else { return incomplete }
+        guard !unverified.isEmpty else { return incomplete }
+        let selector = DocumentSelector(query)
         for key in Array(unverified) {
             let partition = Partition(of: key)
             guard store.collections.hasRoot(key), let root = store.find(key)

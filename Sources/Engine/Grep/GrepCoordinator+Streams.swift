@@ -30,7 +30,6 @@ extension GrepCoordinator {
         }
         do throws(PatternError) {
             _ = try LineMatcher(query)
-            _ = try DocumentSelector(query)
         } catch {
             return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
         }

@@ -229,7 +229,6 @@ extension Node {
         guard case .grep(let work) = specification else { return }
         do throws(PatternError) {
             _ = try LineMatcher(work.query)
-            _ = try DocumentSelector(work.query)
         } catch {
             throw Failure(.badPattern, error.description)
         }

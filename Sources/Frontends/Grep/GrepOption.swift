@@ -55,6 +55,7 @@ struct GrepOption: Sendable {
     static let table: [GrepOption] = [
         GrepOption("prefix", .bytes { $0.keyPrefix = $1 }),
         GrepOption("glob", .text(addGlob), isRepeatable: true),
+        GrepOption("db", .number(0...(DatabaseKeyPrefix.count - 1)) { $0.query.database = $1 }),
         GrepOption("type", .text(setType)),
         GrepOption("jsonpath", .text(addJSONPath), isRepeatable: true),
         GrepOption("fixed", .flag { $0.options.isLiteral = true }),

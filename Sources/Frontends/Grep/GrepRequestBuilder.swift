@@ -57,13 +57,26 @@ struct GrepRequestBuilder {
         }
     }
 
-    /// Returns the request after checking that it has no mutually exclusive options.
+    /// Returns the request after checking that it has no mutually exclusive options. The prefix
+    /// of a request with `db` becomes a prefix of stored keys.
     func validated() throws(GrepOptionError) -> GrepRequestBuilder {
         for (one, other) in [("count", "files"), ("context", "before"), ("context", "after")]
         where seenOptions.contains(one) && seenOptions.contains(other) {
             throw GrepOptionError("\(one) and \(other) are mutually exclusive")
         }
-        return self
+        var request = self
+        request.query.keyPrefix = try stored(query.keyPrefix)
+        return request
+    }
+
+    /// Returns the stored form of a name or prefix in the query's database.
+    func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
+        let prefix = DatabaseKeyPrefix.prefix(query.database ?? 0)
+        let limit = Key.maxLength - prefix.count
+        guard name.count <= limit else {
+            throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")
+        }
+        return prefix + name
     }
 
     /// Returns whether the request has the option with this name.

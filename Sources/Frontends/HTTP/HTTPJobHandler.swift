@@ -10,7 +10,7 @@ struct HTTPJobHandler: HTTPHandler {
 
     /// The grep options that select documents. The others shape or limit a reply.
     static let options = [
-        "prefix", "glob", "type", "jsonpath", "fixed", "ignorecase", "word", "invert",
+        "prefix", "glob", "db", "type", "jsonpath", "fixed", "ignorecase", "word", "invert",
     ]
     /// The valid values of `ttl_ms`.
     static let lifetimes = 1...Int(GrepJob.lifetimes.upperBound.wholeMilliseconds)

@@ -12,7 +12,9 @@ extension HTTPRoute {
                 + GrepOption.table.map { option in
                     .query(
                         option.name, option.querySchema,
-                        "The option \(option.name.uppercased()) of the GREP command.")
+                        option.name == "db"
+                            ? "The Redis database to search."
+                            : "The option \(option.name.uppercased()) of the GREP command.")
                 } + GrepFollowOptions.all.map { .query($0.key, .flag, $0.value) },
             responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
         HTTPRoute(

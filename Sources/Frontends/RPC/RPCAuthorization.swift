@@ -116,13 +116,17 @@ struct RPCAuthorization {
     /// and restores search all owners, and must not mistake a part of the keys for all of them.
     private func canListAll(_ query: GrepQuery) -> Bool {
         guard let scope = caller.permissions.scope(for: .grep) else { return true }
-        // Only a prefix that cannot lead into a numbered database is considered.
-        guard let first = query.keyPrefix.first, first != UInt8(ascii: "@") else { return false }
-        let patterns = (0...min(query.keyPrefix.count, 1024)).map {
-            KeyPattern(prefix: Array(query.keyPrefix.prefix($0)))
+        let database = query.database ?? 0
+        guard database < DatabaseKeyPrefix.count,
+            let name = DatabaseKeyPrefix.name(of: query.keyPrefix, in: database)
+        else { return false }
+        // Without a database, only a prefix that cannot lead into a numbered one is considered.
+        if query.database == nil, name.isEmpty || name.first == UInt8(ascii: "@") { return false }
+        let patterns = (0...min(name.count, 1024)).map {
+            KeyPattern(prefix: Array(name.prefix($0)))
         }
         return scope.entries.contains {
-            $0.databases.contains(database: 0) && patterns.contains($0.pattern)
+            $0.databases.contains(database: database) && patterns.contains($0.pattern)
         }
     }
 

@@ -29,7 +29,7 @@ final class FollowedQuery {
 
     init(_ query: GrepQuery, in patterns: inout PatternSet) throws(PatternError) {
         self.query = query
-        selector = try DocumentSelector(query)
+        selector = DocumentSelector(query)
         compiled = try LineMatcher(query)
         member = try patterns.insert(query)
     }

@@ -1,4 +1,4 @@
-/// A glob with the syntax of ripgrep's `-g`, matched against a key as a path separated by `/`. A
+/// A glob with the syntax of ripgrep's `-g`, matched against a file path separated by `/`. A
 /// glob without a slash matches a name at any depth; a glob with a slash is anchored at the start.
 ///
 /// `*` and `?` do not match a slash, `**` between slashes matches any number of path components,
@@ -18,7 +18,7 @@ package struct GlobPattern: Sendable {
         case set(ScalarSet)
     }
 
-    /// Whether the glob starts with `!`, so that matching keys are excluded.
+    /// Whether the glob starts with `!`, so that matching paths are excluded.
     package let isNegated: Bool
     /// Whether the glob ends with a slash, so that it matches only directories.
     private let onlyDirectories: Bool

@@ -23,13 +23,15 @@ extension Command {
                     : "no key given; usage: grepvine del [FLAGS] KEY…")
         }
         guard values.rawValue("prefix")?.isEmpty != true else {
-            throw CommandError("--prefix must not be empty; use --glob '*' to delete all keys")
+            throw CommandError(
+                "--prefix must not be empty; use --glob '*' to delete all keys of a database")
         }
         guard deletion.version == nil || invocation.arguments.count == 1 else {
             throw CommandError("--retrying requires exactly one key")
         }
         guard selectsByPattern else {
-            let keys = invocation.arguments.map { Key($0.bytes) }
+            let prefix = DatabaseKeyPrefix.prefix(values.optionalInteger("db") ?? 0)
+            let keys = invocation.arguments.map { Key(prefix + $0.bytes) }
             try await invocation.cluster.use { await deletion.run(keys, $0) }
             return try deletion.report(to: invocation.console)
         }

@@ -1,17 +1,29 @@
 import GrepvineClient
 import GrepvineDistCore
 
+extension GrepQuery {
+    /// Limits the query to the keys that `--db`, `--prefix` and `--glob` select.
+    mutating func selectKeys(_ values: ResolvedSettings) throws(CommandError) {
+        database = values.optionalInteger("db")
+        let prefix: [UInt8] = values.rawValue("prefix")?.bytes ?? []
+        keyPrefix = DatabaseKeyPrefix.prefix(database ?? 0) + prefix
+        filter.globs = values.texts("glob")
+        guard filter.globs.count <= DocumentFilter.maxGlobs else {
+            throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
+        }
+    }
+}
+
 extension KeyPager {
     /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
     init(
         _ values: ResolvedSettings, fromAllOwners: Bool = false,
         consistency: GrepQuery.Consistency = .one
     ) throws(CommandError) {
-        var query = GrepQuery.listingKeys(withPrefix: values.rawValue("prefix")?.bytes ?? [])
+        var query = GrepQuery.listingKeys()
         query.consistency = consistency
         query.options.searchesAllOwners = fromAllOwners
-        query.filter.globs = values.texts("glob")
-        try GrepCommandOptions.check(query.filter)
+        try query.selectKeys(values)
         self.init(query)
     }
 

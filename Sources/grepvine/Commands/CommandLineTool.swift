@@ -50,6 +50,11 @@ enum CommandLineTool {
         let ignored = try OpenTelemetryEnvironment(variables: console.variables).apply(to: &values)
         let notices = values.warnings + (ignored.map { [$0] } ?? [])
         for notice in notices { console.printMessage("grepvine: \(notice)") }
+        if command.settings.contains(where: { $0.flag == "prefix" }),
+            values.texts("prefix").contains(where: { $0.utf8.contains(UInt8(ascii: "*")) })
+        {
+            console.printMessage("grepvine: the * in --prefix is a plain character, not a wildcard")
+        }
         values.fillDefaults(hostName: console.hostName)
         try values.followCgroupLimit(on: console)
         return try await command.run(

@@ -23,7 +23,7 @@ struct GrepCommandOptions {
                 throw CommandError(
                     "--limit cannot be used with --files; use -m to limit the matches per file")
             }
-            for flag in ["cursor", "max-bytes", "max-reply-bytes", "consistency"]
+            for flag in ["cursor", "max-bytes", "max-reply-bytes", "consistency", "db"]
             where values.optionalText(flag) != nil {
                 throw CommandError("--\(flag) cannot be used with --files")
             }
@@ -47,6 +47,7 @@ struct GrepCommandOptions {
         }
         query = Self.query(of: patterns, values)
         query.filter = try Self.filter(values)
+        try query.selectKeys(values)
         query.consistency = values.grepConsistency
         query.atLeast = try Self.minVersions(values)
         style = GrepStyle(values, console, files)
@@ -107,7 +108,6 @@ struct GrepCommandOptions {
         query.options.wholeWords = values.toggle("word-regexp") && !matchesEntireLines
         query.options.inverted = values.toggle("invert-match")
         query.options.endsLinesWithCRLF = values.toggle("crlf")
-        query.keyPrefix = values.rawValue("prefix")?.bytes ?? []
         query.limit = values.optionalInteger("limit")
         query.cursor = values.optionalText("cursor")
         query.maxBytes = values.optionalByteCount("max-bytes")
@@ -118,7 +118,6 @@ struct GrepCommandOptions {
 
     private static func filter(_ values: ResolvedSettings) throws(CommandError) -> DocumentFilter {
         var filter = DocumentFilter()
-        filter.globs = values.texts("glob")
         filter.contentType = values.optionalText("content-type").map(ContentType.init(name:))
         filter.newerThan = values.optionalDuration("newer-than")
         for path in values.texts("json-path") {
@@ -128,14 +127,7 @@ struct GrepCommandOptions {
                 throw CommandError("--json-path: \(error)")
             }
         }
-        try check(filter)
         return filter
-    }
-
-    static func check(_ filter: DocumentFilter) throws(CommandError) {
-        guard filter.globs.count <= DocumentFilter.maxGlobs else {
-            throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
-        }
     }
 
     private static func minVersions(_ values: ResolvedSettings) throws(CommandError) -> [GrepQuery

@@ -73,6 +73,7 @@ extension Job {
         if !work.query.keyPrefix.isEmpty {
             rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))
         }
+        if let database = work.query.database { rows.append(("database", "\(database)")) }
         rows += work.query.filter.globs.map { ("glob", $0) }
         if let path = work.query.filter.jsonPath { rows.append(("JSON path", path)) }
         if case .expire(let ttl) = work.action { rows.append(("TTL", DurationFormat.text(ttl))) }

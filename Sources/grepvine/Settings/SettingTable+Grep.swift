@@ -66,8 +66,12 @@ extension Setting {
             "prefix", .raw("KEYPREFIX"), "Search only keys that begin with this prefix."),
         matching(
             "glob", short: "g", .repeated(.text("GLOB")),
-            "Search only keys that match this glob; a leading ! excludes matches instead."
-                + " If several globs match a key, the last one takes precedence."),
+            "Search only keys that match this glob, as in KEYS; a leading ! excludes. The last"
+                + " matching glob takes precedence. With --files, ripgrep's rules apply."),
+        matching(
+            "db", .integer(0...15),
+            "Search only this Redis database. Default: 0 with a glob that selects keys, otherwise"
+                + " all databases."),
         matching(
             "content-type", .choice(["bytes", "text", "json"]),
             "Search only documents of this content type."),

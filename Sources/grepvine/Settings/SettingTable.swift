@@ -232,6 +232,7 @@ extension Setting {
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
+    private static let keySelectingCommands = keyListingCommands + ["del", "restore"]
 
     private static let connection: [Setting] = [
         Setting(
@@ -314,13 +315,17 @@ extension Setting {
 
     private static let general: [Setting] = [
         Setting(
-            flag: "prefix", .raw("KEYPREFIX"), .general, for: keyListingCommands + ["del"],
+            flag: "prefix", .raw("KEYPREFIX"), .general, for: keySelectingCommands,
             "Only keys that begin with this prefix."),
         Setting(
             flag: "glob", short: "g", .repeated(.text("GLOB")), .general,
-            for: keyListingCommands + ["del"],
-            "Only keys that match this glob; a leading ! excludes matches instead. May be given "
-                + "several times."),
+            for: keySelectingCommands,
+            "Only keys that match this glob, as in KEYS; a leading ! excludes matches instead. If"
+                + " several globs match a key, the last one takes precedence."),
+        Setting(
+            flag: "db", .integer(0...15), .general, for: keySelectingCommands,
+            "Only keys of this Redis database. Default: 0 with a glob that selects keys, otherwise"
+                + " all databases."),
         Setting(
             flag: "overwrite", .toggle, .general, for: ["restore"],
             "Overwrite existing keys with those from the backup."),

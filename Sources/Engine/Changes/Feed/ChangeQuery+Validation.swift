@@ -23,7 +23,6 @@ extension ChangeQuery {
         }
         do throws(PatternError) {
             _ = try LineMatcher(grep)
-            _ = try DocumentSelector(grep)
         } catch {
             throw Failure(.badPattern, error.description)
         }

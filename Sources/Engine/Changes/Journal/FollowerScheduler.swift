@@ -70,14 +70,14 @@ struct FollowerScheduler {
 
     var count: Int { followers.count }
 
-    /// Adds a subscription and sends its first batch. Returns false if its globs are invalid.
+    /// Adds a subscription and sends its first batch.
     mutating func add(
         _ subscription: JournalSubscription, _ query: GrepQuery, at offset: UInt64,
         _ source: ActiveJournal, _ context: inout NodeContext
-    ) -> Bool {
+    ) {
         var query = query
         query.restriction = subscription.filter.scope.map(GrepRestriction.init(onReplicas:))
-        guard let selector = try? DocumentSelector(query) else { return false }
+        let selector = DocumentSelector(query)
         let (id, journal) = (context.nextID(), source.entries)
         let (buffer, isAtHead) = (FollowerBuffer(subscription, selector), offset == journal.head)
         followers.append(
@@ -88,7 +88,6 @@ struct FollowerScheduler {
         trie = nil
         context.effects.append(.match(.follow(id, query)))
         send(to: followers.count - 1, withEntries: false, source, &context)
-        return true
     }
 
     mutating func remove(_ subscription: JournalSubscription, _ context: inout NodeContext) {

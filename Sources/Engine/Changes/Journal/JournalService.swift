@@ -179,9 +179,7 @@ extension JournalService {
             offset = journal.offset(of: position) ?? offset
         }
         if let query = message.filter.grep {
-            guard followers.add(subscription, query, at: offset, journal, &context) else {
-                return reply(.invalid, to: id, &context)
-            }
+            followers.add(subscription, query, at: offset, journal, &context)
         } else {
             router.add(subscription, at: offset, journal, &context)
         }

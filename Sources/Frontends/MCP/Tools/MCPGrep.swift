@@ -13,7 +13,7 @@ extension MCPTool {
         parameters: [
             MCPParameter("pattern", isRequired: true, "The pattern; it cannot span lines."),
             .prefix,
-            MCPParameter("glob", "Only keys that match this glob, such as *.md or !*.{log,tmp}."),
+            MCPParameter("glob", "A Redis KEYS pattern for the whole key: *.md. ! excludes."),
             MCPParameter("json_path", "Only JSON documents that satisfy this, such as $.n > 5."),
             MCPParameter("literal", .flag, "Take the pattern as plain text."),
             MCPParameter("ignore_case", .flag, "Match regardless of case."),
@@ -83,6 +83,8 @@ struct MCPGrep: MCPToolRun {
         } catch {
             throw .badArgument(error.message)
         }
+        // Agents send an empty string for an argument that they do not need.
+        query.filter.globs.removeAll { $0.isEmpty }
         query.keyPrefix = try arguments.keyBytes("prefix")
         if arguments.text("output") == "keys" { query.output = .keys }
         if arguments.text("output") == "counts" { query.output = .lineCounts }

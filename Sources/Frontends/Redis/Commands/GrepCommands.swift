@@ -5,12 +5,15 @@ import GrepvineTransport
 /// Implements `GREP pattern [option …]`. The reply holds the hits, then a summary that says whether
 /// they are complete.
 enum GrepCommands {
+    private static let optionNames: [String] =
+        GrepOption.table.filter { $0.name != "db" }.map { $0.name.uppercasedKeyword }
+
     static let specs: [RESPCommandSpec] = [
         RESPCommandSpec(
             "grep", -2, "grepvine",
             "Returns the lines that match a pattern across all values in the cluster, and"
                 + " whether the result is complete. Options: "
-                + GrepOption.table.map { $0.name.uppercasedKeyword }.joined(separator: ", ") + "."
+                + optionNames.joined(separator: ", ") + "."
         ) { grep($0, $1, node: &$2, output: &$3) }
     ]
 
@@ -145,14 +148,7 @@ extension GrepRequestBuilder {
     /// Restricts the search to a database, and translates the key names in the options to stored
     /// keys.
     fileprivate mutating func restrict(toDatabase number: Int) throws(GrepOptionError) {
-        func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
-            let prefix = DatabaseKeyPrefix.prefix(number)
-            let limit = Key.maxLength - prefix.count
-            guard name.count <= limit else {
-                throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")
-            }
-            return prefix + name
-        }
+        guard !has("db") else { throw GrepOptionError("use SELECT to choose the database") }
         query.database = number
         query.keyPrefix = try stored(query.keyPrefix)
         for index in query.atLeast.indices {

@@ -30,7 +30,7 @@ struct FileGrep {
         query.filter.notBefore = query.filter.newerThan.map {
             WallTime(milliseconds: CurrentProcess.wallMilliseconds - $0.wholeMilliseconds)
         }
-        selector = try DocumentSelector(query)
+        selector = DocumentSelector(query)
         discoveredFileMatcher = try LineMatcher(query)
         // A file given on the command line is searched even if it is binary, as in ripgrep.
         if query.binary == .skip { query.binary = .report }
@@ -42,7 +42,7 @@ struct FileGrep {
     mutating func run(_ selection: FileSelection) throws -> ExitCode {
         let start = CurrentProcess.monotonicNanoseconds
         let content = FileContentLoader()
-        var walk = FileWalk(selection, globs: try KeyGlobs(request.query.filter.globs))
+        var walk = FileWalk(selection, globs: try PathGlobs(request.query.filter.globs))
         var reported = 0
         while !isDone, let entry = walk.next() {
             do {

@@ -21,12 +21,12 @@ struct FileWalk {
     }
 
     private let selection: FileSelection
-    private let globs: KeyGlobs
+    private let globs: PathGlobs
     private var pending: [PendingPath] = []
     /// The paths that could not be read, each with the reason.
     private(set) var failures: [(path: [UInt8], reason: String)] = []
 
-    init(_ selection: FileSelection, globs: KeyGlobs) {
+    init(_ selection: FileSelection, globs: PathGlobs) {
         self.selection = selection
         self.globs = globs
         let paths = selection.paths.isEmpty ? [[]] : selection.paths

@@ -1,7 +1,7 @@
-/// A list of globs that filters keys, as ripgrep's `-g` filters paths. The last matching glob
-/// decides. If any glob is not negated, a key that matches no glob is excluded. Excluding a
+/// A list of globs that filters local files, as ripgrep's `-g` does. The last matching glob
+/// decides. If any glob is not negated, a path that matches no glob is excluded. Excluding a
 /// directory excludes everything below it.
-package struct KeyGlobs: Sendable {
+package struct PathGlobs: Sendable {
     private let globs: [GlobPattern]
     private let needsMatch: Bool
 
@@ -12,8 +12,6 @@ package struct KeyGlobs: Sendable {
         self.globs = globs
         needsMatch = globs.contains { !$0.isNegated }
     }
-
-    package var isEmpty: Bool { globs.isEmpty }
 
     package func admits(_ key: some Sequence<UInt8>) -> Bool {
         guard !globs.isEmpty else { return true }

@@ -1,0 +1,53 @@
+package import GrepvineDistCore
+
+/// Selects keys by a query's prefix, database and globs (decision 0120). A glob is a pattern of
+/// KEYS for the name within a database, and the last one that matches decides.
+package struct KeySelector: Sendable {
+    private let prefix: [UInt8]
+    /// The only database whose keys are selected; nil for all.
+    private let database: Int?
+    private let globs: [(pattern: ArraySlice<UInt8>, excludes: Bool)]
+    /// Whether a key that matches no glob is left out.
+    private let needsMatch: Bool
+
+    package init(_ query: GrepQuery) {
+        var globs: [(pattern: ArraySlice<UInt8>, excludes: Bool)] = []
+        for text in query.filter.globs {
+            let bytes = Array(text.utf8)
+            let excludes = bytes.first == UInt8(ascii: "!")
+            globs.append((pattern: bytes[(excludes ? 1 : 0)...], excludes: excludes))
+        }
+        let needsMatch = globs.contains { !$0.excludes }
+        let implied: Int? = needsMatch ? DatabaseKeyPrefix.number(of: query.keyPrefix) : nil
+        prefix = query.keyPrefix
+        database = query.database ?? implied
+        self.globs = globs
+        self.needsMatch = needsMatch
+    }
+
+    /// Returns whether a stored key is selected. The key is copied only if that is necessary.
+    func admits(inPlace key: UnsafeRawBufferPointer) -> Bool {
+        if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }
+        if globs.isEmpty, database == nil { return true }
+        if globs.isEmpty, unsafe key.first != UInt8(ascii: "@") { return database == 0 }
+        return unsafe admits(Array(key))
+    }
+
+    /// Returns whether a stored key, which includes its database's prefix, is selected.
+    package func admits(_ key: [UInt8]) -> Bool {
+        let number = DatabaseKeyPrefix.number(of: key)
+        guard key.starts(with: prefix), database == nil || database == number else { return false }
+        guard !globs.isEmpty else { return true }
+        let name = DatabaseKeyPrefix.name(of: key, in: number) ?? key
+        for glob in globs.reversed() {
+            if RedisGlob.matches(glob.pattern, name[...]) { return !glob.excludes }
+            // An exclusion may also name keys as listings print them, as `!@db1/*` does.
+            if glob.excludes, glob.pattern.starts(with: "@db".utf8),
+                RedisGlob.matches(glob.pattern, key[...])
+            {
+                return false
+            }
+        }
+        return !needsMatch
+    }
+}
