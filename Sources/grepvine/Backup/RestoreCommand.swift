@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineSearch
 import GrepvineServer
 import GrepvineStorage
 import GrepvineTransport
@@ -12,27 +13,33 @@ extension Command {
         details: [
             "The cluster must be empty unless --overwrite is given. Keys that have"
                 + " expired since the backup are skipped. Exit code 3 means that the backup is"
-                + " incomplete, or that some keys are corrupt in it or could not be written."
+                + " incomplete, or that some keys are corrupt in it or could not be written.",
+            "With --db, --prefix or --glob, restores only the selected keys, and the cluster may"
+                + " hold others. Exit code 1 means that none of the backup's keys was selected.",
         ]
     ) { invocation in
         let directory = invocation.path
+        var listing = GrepQuery.listingKeys()
+        try listing.selectKeys(invocation.values)
         let (manifest, files) = try withCommandError { () throws(DataDirectoryError) in
             (try BackupManifest(of: directory), try RecordFileReport.files(at: directory))
         }
         return try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
-            if !invocation.values.toggle("overwrite") { try await client.requireNoKeys() }
-            var run = RestoreRun(invocation, manifest)
+            if !invocation.values.toggle("overwrite") {
+                try await client.requireNoKeys(in: listing)
+            }
+            var run = RestoreRun(invocation, manifest, listing)
             return try await run.run(files, client)
         }
     }
 }
 
 extension Client {
-    /// Throws if any owner has a key with the prefix for which `isSelected` holds.
+    /// Throws if any owner has a key of the listing for which `isSelected` holds.
     func requireNoKeys(
-        withPrefix prefix: [UInt8] = [], where isSelected: ((Key) -> Bool)? = nil
+        in listing: GrepQuery, where isSelected: ((Key) -> Bool)? = nil
     ) async throws {
-        var query = GrepQuery.listingKeys(withPrefix: prefix)
+        var query = listing
         query.options.searchesAllOwners = true
         if isSelected == nil { query.limit = 1 }
         for try await case .hit(let hit) in grep(query) where isSelected?(hit.key) ?? true {
@@ -59,14 +66,18 @@ private struct RestoreRun {
     private var progress: TransferProgress
     private var failedWrites = 0
     private var expired = 0
+    private let selector: KeySelector
+    private var unselected = 0
 
-    init(_ invocation: Invocation, _ manifest: BackupManifest) {
+    init(_ invocation: Invocation, _ manifest: BackupManifest, _ listing: GrepQuery) {
+        selector = KeySelector(listing)
+        let isWhole = listing == GrepQuery.listingKeys()
         console = invocation.console
         self.manifest = manifest
         level = invocation.values.consistency("consistency")
         cluster = invocation.cluster
         progress = TransferProgress(
-            "keys", total: manifest.keys, totalBytes: manifest.bytes,
+            "keys", total: isWhole ? manifest.keys : nil, totalBytes: isWhole ? manifest.bytes : 0,
             isTerminal: console.errors.isTerminal, start: CurrentProcess.monotonicNanoseconds)
     }
 
@@ -81,7 +92,7 @@ private struct RestoreRun {
             throw error
         }
         console.errors.write(progress.clearLineSequence)
-        let missing = manifest.keys - progress.itemCount - expired
+        let missing = manifest.keys - progress.itemCount - expired - unselected
         if failedWrites > 0 {
             console.printMessage(
                 "grepvine: failed to write \(BenchReport.grouped(failedWrites)) keys; remove the"
@@ -100,6 +111,10 @@ private struct RestoreRun {
                 + " (\(ByteSizeFormat.approximate(progress.bytes))),"
                 + " \(BenchReport.grouped(expired))"
                 + " expired, \(BenchReport.grouped(missing)) missing\(source)\n")
+        if unselected > 0, unselected == manifest.keys, manifest.missing == 0 {
+            console.printMessage("grepvine: no key in the backup matches the selection")
+            return .negative
+        }
         return missing == 0 && manifest.missing == 0 ? .success : .partial
     }
 
@@ -121,6 +136,10 @@ private struct RestoreRun {
                     guard let record = records.next()?.record else {
                         isExhausted = true
                         break
+                    }
+                    guard selector.admits(record.key.bytes) else {
+                        unselected += 1
+                        continue
                     }
                     let stored = StoredValue(
                         recordBytes: record.value, record.contentType, recordExpiry: record.expiry)

@@ -37,7 +37,7 @@ struct Migration {
         let prefix = options.prefix(of: database)
         let start = prefix + RedisGlob.literalPrefix(of: pattern)
         do {
-            try await client.requireNoKeys(withPrefix: start) { key in
+            try await client.requireNoKeys(in: .listingKeys(withPrefix: start)) { key in
                 DatabaseKeyPrefix.name(of: key.bytes, in: database) != nil
                     && RedisGlob.matches(pattern[...], key.bytes.dropFirst(prefix.count))
             }

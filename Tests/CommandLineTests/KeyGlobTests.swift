@@ -1,0 +1,60 @@
+import GrepvineDistCore
+import GrepvineServer
+import Testing
+
+@testable import grepvine
+
+@Suite("Selecting keys by glob and database")
+struct KeyGlobTests {
+    private static let keys = ["@db1/s:1", "@db1/t", "@db12/s:1", "p/s:1", "s:1", "s:a/b", "{u}x"]
+
+    private static let selections: [(flags: String, keys: String)] = [
+        ("-g s:*", "s:1 s:a/b"), ("-g s:a?b", "s:a/b"), ("-g {u}*", "{u}x"),
+        ("-g s:[^a]", "s:1"), ("-g *1", "p/s:1 s:1"), ("-g [", ""),
+        ("-g s:* -g !*b", "s:1"), ("-g !*b -g s:*", "s:1 s:a/b"),
+        ("-g !s:*", "@db1/t p/s:1 {u}x"), ("-g !@db1/* -g !*s:*", "{u}x"),
+        ("--db 1", "@db1/s:1 @db1/t"), ("--db 0", "p/s:1 s:1 s:a/b {u}x"),
+        ("--db 1 -g s:*", "@db1/s:1"), ("--db 1 --prefix t", "@db1/t"),
+        ("--prefix @db12/ -g s:*", "@db12/s:1"),
+    ]
+
+    private let directory: ImportDirectory
+
+    init() throws { directory = try ImportDirectory() }
+
+    private static func fill(_ node: SingleNodeFixture) async {
+        for key in keys { #expect(await node.run("set", RawArgument(key), "v").code == .success) }
+    }
+
+    @Test("keys and grep select the same names as KEYS")
+    func selection() async throws {
+        let node = try SingleNodeFixture()
+        await Self.fill(node)
+        for (flags, keys) in Self.selections {
+            for command in ["keys", "grep -l v"] {
+                let line = "\(command) \(flags) --server \(node.server.address)"
+                let words = line.split(separator: " ").map { RawArgument(String($0)) }
+                let run = await ToolRun(raw: words)
+                let found = run.output.split(separator: "\n").joined(separator: " ")
+                #expect(found == keys, "\(line)")
+            }
+        }
+        #expect(await node.run("keys", "--prefix", "s:*").errors.contains("not a wildcard"))
+    }
+
+    @Test("a restore with the selection of a deletion undoes it")
+    func deleteAndRestore() async throws {
+        let node = try SingleNodeFixture()
+        await Self.fill(node)
+        let path = RawArgument(directory.path + "/backup")
+        #expect(await node.run("backup", "create", path).code == .success)
+        #expect(await node.run("del", "-g", "", "--yes").code != .success)
+        #expect(await node.run("del", "-g", "s:*", "--yes").output == "2\n")
+        #expect(await node.run("del", "--db", "1", "t").output == "1\n")
+        #expect(await node.run("restore", path, "--db", "1").code == .failure)
+        #expect(await node.run("restore", path, "--prefix", "none").code == .negative)
+        #expect(await node.run("restore", path, "-g", "s:*").output.hasPrefix("restored 2 keys"))
+        #expect(await node.run("restore", path, "--db", "1", "--prefix", "t").code == .success)
+        #expect(await node.run("keys", "--count").output == "7\n")
+    }
+}
