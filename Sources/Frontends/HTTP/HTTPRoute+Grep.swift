@@ -10,11 +10,7 @@ extension HTTPRoute {
             permission: .operation(Operation(.grep)), checksQuery: false,
             parameters: [.query("pattern", .string, "A regular expression.", isRequired: true)]
                 + GrepOption.table.map { option in
-                    .query(
-                        option.name, option.querySchema,
-                        option.name == "db"
-                            ? "The Redis database to search."
-                            : "The option \(option.name.uppercased()) of the GREP command.")
+                    .query(option.name, option.querySchema, option.summary)
                 } + GrepFollowOptions.all.map { .query($0.key, .flag, $0.value) },
             responses: grepResponses, handler: { _ in HTTPGrepHandler() }),
         HTTPRoute(
@@ -54,6 +50,11 @@ extension HTTPRoute {
 }
 
 extension GrepOption {
+    fileprivate var summary: String {
+        if name == "db" { return "The Redis database to search." }
+        return "The option \(name.uppercased()) of the GREP command."
+    }
+
     /// The schema of the option as a query parameter.
     fileprivate var querySchema: OpenAPISchema {
         if case .flag = kind { return .flag }

@@ -37,7 +37,7 @@ extension Command {
         "grep": [
             "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
             "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
-            "follow", "delete", "server",
+            "db", "follow", "delete", "server",
         ],
         "import": [
             "prefix", "key", "ttl", "consistency", "restart", "from", "overwrite", "dry-run",
