@@ -154,7 +154,24 @@ struct JSONFilterTests {
         #expect(try JSONFilter(text).matches(document.span.bytes) == (failing == 3))
     }
 
-    @Test("a decimal number equals the nearest double")
+    @Test("numbers that round to the same double are compared exactly")
+    func exactNumbers() throws {
+        let ascending = [
+            "-9007199254740993", "-9007199254740992", "0", "1e-400", "0.1", "0.10000000000000001",
+            "1700000000000000001", "1.700000000000000002e18",
+        ]
+        for (left, text) in ascending.enumerated() {
+            let document = Array(text.utf8)
+            for (right, operand) in ascending.enumerated() {
+                let isEqual = try JSONFilter("$ == \(operand)").matches(document.span.bytes)
+                let isLess = try JSONFilter("$ < \(operand)").matches(document.span.bytes)
+                #expect(isEqual == (left == right), "\(text) \(operand)")
+                #expect(isLess == (left < right), "\(text) \(operand)")
+            }
+        }
+    }
+
+    @Test("a decimal number equals itself")
     func decimals() throws {
         var random = SeededGenerator(seed: 1)
         for _ in 0..<2000 {

@@ -10,28 +10,30 @@ enum JSONTree {
     init?(_ text: [UInt8]) {
         var tokenizer = JSONTokenizer(text, maxDepth: 256, options: .loneSurrogates)
         do {
-            self = try Self.read(&tokenizer)
+            self = try Self.read(&tokenizer, text)
             try tokenizer.finish()
         } catch {
             return nil
         }
     }
 
-    private static func read(_ tokenizer: inout JSONTokenizer) throws(JSONError) -> JSONTree {
+    private static func read(_ tokenizer: inout JSONTokenizer, _ text: [UInt8]) throws(JSONError)
+        -> JSONTree
+    {
         switch try tokenizer.nextValue() {
         case .object:
             var members: [(name: [UInt8], value: JSONTree)] = []
             while try tokenizer.nextMember() {
                 let name = tokenizer.string
-                members.append((name, try read(&tokenizer)))
+                members.append((name, try read(&tokenizer, text)))
             }
             return .object(members)
         case .array:
             var elements: [JSONTree] = []
-            while try tokenizer.nextElement() { elements.append(try read(&tokenizer)) }
+            while try tokenizer.nextElement() { elements.append(try read(&tokenizer, text)) }
             return .array(elements)
         case .string: return .scalar(.text(tokenizer.string))
-        case .number: return .scalar(.number(tokenizer.number))
+        case .number: return .scalar(.number(JSONNumber(text[tokenizer.range])))
         case .bool(let value): return .scalar(.bool(value))
         case .null: return .scalar(.null)
         }

@@ -61,6 +61,10 @@ extension JSONCursor {
         return Double(isNegative ? -digits : digits) / Double(divisor)
     }
 
+    func exactNumber(at range: Range<Int>) -> JSONNumber {
+        JSONNumber(range.lazy.map { self.byte(at: $0) })
+    }
+
     private func parseNumber(at range: Range<Int>) -> Double {
         let text = unsafe String(unsafeUninitializedCapacity: range.count) { buffer in
             unsafe buffer.initialize(fromContentsOf: range.lazy.map(byte(at:)))

@@ -1,5 +1,5 @@
 /// The exact value of a JSON number. A `Double` cannot tell 2^53 from 2^53 + 1.
-struct JSONNumber: Hashable, Sendable {
+package struct JSONNumber: Hashable, Sendable {
     /// -1, 0 or 1.
     private let sign: Int
     /// The significant digits, without leading and trailing zeros. A `String` holds up to 15 of
@@ -11,8 +11,8 @@ struct JSONNumber: Hashable, Sendable {
     /// Larger exponents count as this one, which avoids an overflow.
     private static let maxExponent = 1_000_000_000_000_000
 
-    /// - Parameter text: A number that `JSONTokenizer` has accepted.
-    init(_ text: some RandomAccessCollection<UInt8>) {
+    /// - Parameter text: A well-formed decimal number, with or without an exponent.
+    package init(_ text: some RandomAccessCollection<UInt8>) {
         let mantissa = text.prefix { $0 | 0x20 != UInt8(ascii: "e") }
         let isSignificant = { (byte: UInt8) in byte > UInt8(ascii: "0") }
         guard let first = mantissa.firstIndex(where: isSignificant),
@@ -37,6 +37,14 @@ struct JSONNumber: Hashable, Sendable {
             + (power.first == UInt8(ascii: "-") ? -magnitude : magnitude)
     }
 
+    /// The nearest `Double`, which may be infinite.
+    var rounded: Double {
+        guard let magnitude = Double("0.\(digits)0e\(exponent)") else {
+            preconditionFailure("\(digits) are not decimal digits")
+        }
+        return sign < 0 ? -magnitude : magnitude
+    }
+
     /// Whether the number has no fractional part, like `1.0` and `1e3`.
     var isInteger: Bool { digits.utf8.count <= exponent }
 
@@ -49,7 +57,7 @@ struct JSONNumber: Hashable, Sendable {
 }
 
 extension JSONNumber: Comparable {
-    static func < (left: Self, right: Self) -> Bool {
+    package static func < (left: Self, right: Self) -> Bool {
         guard left.sign == right.sign else { return left.sign < right.sign }
         let (low, high) = left.sign < 0 ? (right, left) : (left, right)
         return (low.exponent, low.digits) < (high.exponent, high.digits)

@@ -64,7 +64,7 @@ package struct JSONPath: Sendable {
 package enum JSONScalar: Sendable {
     case null
     case bool(Bool)
-    case number(Double)
+    case number(JSONNumber)
     /// A string, unescaped, as UTF-8.
     case text([UInt8])
 }

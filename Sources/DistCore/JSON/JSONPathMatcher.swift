@@ -14,15 +14,17 @@ package struct JSONPathMatcher: Sendable {
     private struct State {
         /// The position in `texts` of a member name or a compared string.
         var text = 0..<0
+        /// An array index, or the position in `numbers` of a compared number.
         var index = 0
         var comparison: JSONPath.Comparison?
         /// The first byte of a JSON value of the compared type; `0` stands for any number.
         var type: UInt8 = 0
-        var number = 0.0
+        var roundedNumber = 0.0
     }
 
     private var states: [State] = []
     private var texts: [UInt8] = []
+    private var numbers: [JSONNumber] = []
     private var initials: UInt64 = 0
     private var finals: UInt64 = 0
     /// The states that advance on one name, on any name, on one index and on any index.
@@ -46,7 +48,10 @@ package struct JSONPathMatcher: Sendable {
         case nil: break
         case .null: state.type = UInt8(ascii: "n")
         case .bool(let value): state.type = UInt8(ascii: value ? "t" : "f")
-        case .number(let number): (state.type, state.number) = (UInt8(ascii: "0"), number)
+        case .number(let number):
+            (state.type, state.index) = (UInt8(ascii: "0"), numbers.count)
+            state.roundedNumber = number.rounded
+            numbers.append(number)
         case .text(let text): (state.type, state.text) = (UInt8(ascii: "\""), store(text))
         }
         states.append(state)
@@ -144,7 +149,13 @@ package struct JSONPathMatcher: Sendable {
         guard state.type == (isNumber ? UInt8(ascii: "0") : first) else {
             return comparison == .notEqual
         }
-        if isNumber { return comparison.holds(cursor.number(at: range), state.number) }
+        if isNumber {
+            // Rounding never reverses an order, so only a tie needs the exact values.
+            let number = cursor.number(at: range)
+            return number == state.roundedNumber
+                ? comparison.holds(cursor.exactNumber(at: range), numbers[state.index])
+                : comparison.holds(number, state.roundedNumber)
+        }
         guard first == UInt8(ascii: "\"") else { return comparison == .equal }
         return comparison.holds(
             compare(range.lowerBound + 1..<range.upperBound - 1, cursor, with: state), 0)

@@ -105,10 +105,11 @@ struct JSONPathParser {
         case "true": return .bool(true)
         case "false": return .bool(false)
         default:
-            guard let number = Double(text), number.isFinite else {
+            let isDecimal = text.utf8.allSatisfy { "0123456789+-.eE".utf8.contains($0) }
+            guard isDecimal, Double(text)?.isFinite == true else {
                 throw failure("expected a quoted string, a number, true, false or null")
             }
-            return .number(number)
+            return .number(JSONNumber(Array(text.utf8)))
         }
     }
 
