@@ -177,6 +177,17 @@ struct JobWorkerTests {
         #expect(try report(.list).jobs.isEmpty)
     }
 
+    @Test("a pattern with an empty alternative is refused, unless more must match")
+    func emptyAlternative() throws {
+        for pattern in ["a|", "a||b", "(?:a)|(?:)", "^(?:(?:)|(?:a))$"] {
+            let request = JobRequest.create(.grep(GrepJob(GrepQuery(pattern), .delete)), id: nil)
+            #expect(try node.admin.failure(of: .job(request)) == .badPattern)
+        }
+        for pattern in ["a(b|)", ""] {
+            _ = try report(.create(.grep(GrepJob(GrepQuery(pattern), .delete)), id: nil))
+        }
+    }
+
     @Test("a job continues and is listed again after the index has been lost")
     func lostIndex() throws {
         _ = try report(creation())

@@ -227,6 +227,9 @@ extension Node {
             throw Failure(.badRequest, problem + "; nothing was started")
         }
         guard case .grep(let work) = specification else { return }
+        if let problem = work.patternProblem {
+            throw Failure(.badPattern, problem + "; nothing was started")
+        }
         do throws(PatternError) {
             _ = try LineMatcher(work.query)
         } catch {

@@ -68,6 +68,11 @@ struct GrepCommandOptions {
                 guard let text = String(validating: line, as: UTF8.self) else {
                     throw CommandError("\(path): line \(index + 1) is not valid UTF-8")
                 }
+                if text.isEmpty, values.toggle("delete") || values.optionalDuration("expire") != nil
+                {
+                    throw CommandError(
+                        "\(path): line \(index + 1) is an empty pattern; nothing was changed")
+                }
                 patterns.append(text)
             }
         }

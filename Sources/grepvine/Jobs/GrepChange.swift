@@ -1,6 +1,7 @@
 import Glibc
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineSearch
 import GrepvineTransport
 
 /// Runs `grep --delete` or `grep --expire`: counts the documents, asks, and starts a job.
@@ -46,6 +47,9 @@ struct GrepChange {
         }
         (self.invocation, self.query) = (invocation, query)
         action = ttl.map(GrepJob.Action.expire) ?? .delete
+        if let problem = GrepJob(query, action).patternProblem {
+            throw CommandError("\(problem); nothing was changed")
+        }
     }
 
     func run(_ client: Client) async throws -> ExitCode {

@@ -1,0 +1,26 @@
+package import GrepvineDistCore
+
+extension GrepJob {
+    /// The reason to refuse a well-formed pattern as too dangerous; nil if there is none. An empty
+    /// alternative usually comes from a list of patterns with a missing entry.
+    package var patternProblem: String? {
+        guard let syntax = try? PatternParser.syntax(of: query), syntax.hasEmptyAlternative else {
+            return nil
+        }
+        return "one of the patterns or alternatives is empty, and could select unrelated documents"
+    }
+}
+
+extension RegexAST {
+    /// Whether an empty alternative lets the whole pattern match the empty string, as in `a|` but
+    /// not in `a(b|)`.
+    fileprivate var hasEmptyAlternative: Bool {
+        switch self {
+        case .empty, .scalars, .look: false
+        case .alternation(let items):
+            items.contains { $0 == .concatenation([]) || $0.hasEmptyAlternative }
+        case .concatenation(let items): isNullable && items.contains { $0.hasEmptyAlternative }
+        case .repetition(let item, _, _, _): item.hasEmptyAlternative
+        }
+    }
+}
