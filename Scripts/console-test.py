@@ -10,6 +10,7 @@ exit code is 1 if a check fails; the directory with the logs and a screenshot is
 import pathlib
 import re
 import sys
+import tempfile
 from urllib.parse import quote
 
 import redis
@@ -238,8 +239,11 @@ def cluster(browser):
             return re.match("[1-9]", writes.inner_text())
 
         wait_until("the rate shows writes through another node", is_counted)
-        nodes[1].request("POST", "/v1/jobs", '{"action": "delete", "pattern": "<b>"}')
-        shows(page, ".subject", "delete <b>", "a job is listed")
+        with tempfile.TemporaryDirectory() as folder:
+            file = pathlib.Path(folder, "<b>")
+            file.write_text("{}\n")
+            nodes[1].tool("import", str(file), "--prefix", "imported/")
+        shows(page, ".subject", "<b>", "a job is listed")
 
         seed = ["--seeds", f"127.0.0.1:{nodes[0].rpc}", "--gossip-preset", "local"]
         fourth = Node("<img src=n4>", free_ports(3), seed)

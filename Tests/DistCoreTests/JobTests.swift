@@ -78,6 +78,27 @@ struct JobTests {
         #expect(job.counts.applied == 4)
     }
 
+    @Test("a finished job keeps no text of its query, but recognises its request", arguments: 0..<3)
+    func redaction(ending: Int) throws {
+        var query = GrepQuery("secret")
+        query.filter.jsonPath = "$.secret"
+        query.filter.globs = ["*secret"]
+        let work = JobSpecification.grep(GrepJob(query, .delete))
+        var job = Job(id: "j", work, owner: JobOwner(name: "ann", generation: 1), now: Self.at(0))
+        #expect(job.subject == "secret")
+        if ending == 0 { job.cancel(now: Self.at(0)) }
+        while !job.isFinished {
+            let lease = try Self.claim(&job, "a", 1, at: 0)
+            _ = job.record(
+                Self.failed, ending == 1 ? .fail : .complete, under: lease, now: Self.at(0))
+        }
+        job.cancel(now: Self.at(1))
+        #expect(job.subject.isEmpty && !String(reflecting: job).contains("secret"))
+        query.filter.globs = ["*other"]
+        let other = JobSpecification.grep(GrepJob(query, .delete))
+        #expect(work.describesSameWork(as: job) && !other.describesSameWork(as: job))
+    }
+
     @Test("failed attempts are delayed, and end the job when they make no progress")
     func failures() throws {
         var job = Self.job(size: 10)

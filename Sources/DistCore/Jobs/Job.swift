@@ -21,7 +21,8 @@ package struct Job: Hashable, Sendable {
     }
 
     package let id: String
-    package let specification: JobSpecification
+    /// The work to do. It is `redacted` once the job has finished.
+    package private(set) var specification: JobSpecification
     package let owner: JobOwner
     package let createdAt: WallTime
     package private(set) var updatedAt: WallTime
@@ -64,6 +65,14 @@ package struct Job: Hashable, Sendable {
     package var isFinished: Bool { state != .running }
     package var counts: JobCounts { parts.reduce(JobCounts()) { $0 + $1.counts } }
     package var doneParts: Int { parts.count { $0.state == .done } }
+
+    /// The name of an imported file, or the pattern of a grep, which is empty once it has finished.
+    package var subject: String {
+        switch specification {
+        case .grep(let work): isFinished ? "" : work.query.pattern
+        case .importFile(let work): work.name
+        }
+    }
 
     /// The number of bytes or partitions before the cursors of all parts.
     package var position: Int { parts.reduce(0) { $0 + $1.cursor - $1.range.lowerBound } }
@@ -119,12 +128,14 @@ package struct Job: Hashable, Sendable {
         guard !isFinished else { return false }
         if transition == .fail || part.failures >= Self.maxFailures { state = .failed }
         if doneParts == parts.count { state = .completed }
+        if isFinished { specification = specification.redacted }
         return part.state == .claimed
     }
 
     /// Ends a running job. Workers notice it at their next report.
     package mutating func cancel(now: WallTime) {
-        if !isFinished { (state, updatedAt) = (.cancelled, now) }
+        guard !isFinished else { return }
+        (state, updatedAt, specification) = (.cancelled, now, specification.redacted)
     }
 
     private mutating func add(_ error: JobError, of worker: String) {

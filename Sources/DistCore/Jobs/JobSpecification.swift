@@ -12,12 +12,20 @@ package enum JobSpecification: Hashable, Sendable {
         return job.action == .delete ? "delete" : "expire"
     }
 
-    /// The pattern of a grep, or the name of an imported file.
-    package var subject: String {
-        switch self {
-        case .grep(let job): job.query.pattern
-        case .importFile(let job): job.name
-        }
+    /// The specification without the texts of its query, which may be the personal data that the
+    /// job erases. Their hash replaces the pattern, so that a repeated request is still recognised.
+    var redacted: JobSpecification {
+        guard case .grep(var job) = self else { return self }
+        let texts = [job.query.pattern, job.query.filter.jsonPath ?? ""] + job.query.filter.globs
+        var bytes: [UInt8] = []
+        for text in texts { bytes += "\(text.utf8.count):\(text)".utf8 }
+        bytes += "/".utf8
+        let hash = SipHash.hash(bytes + job.query.keyPrefix, SipHash.Key(low: 0, high: 0))
+        job.query.pattern = hash.low.hexadecimal
+        job.query.keyPrefix = []
+        job.query.filter.jsonPath = nil
+        job.query.filter.globs = []
+        return .grep(job)
     }
 
     package var runsOnNodes: Bool { if case .grep = self { true } else { false } }
@@ -64,8 +72,8 @@ package enum JobSpecification: Hashable, Sendable {
     private static let maxTextLength = 16 << 10
 
     /// Returns whether a request with this specification repeats the one that created a job.
-    package func describesSameWork(as stored: JobSpecification) -> Bool {
-        switch (self, stored) {
+    package func describesSameWork(as stored: Job) -> Bool {
+        switch (stored.isFinished ? redacted : self, stored.specification) {
         case (.grep(let new), .grep(let old)): new.query == old.query && new.action == old.action
         case (.importFile(let new), .importFile(let old)):
             new.size == old.size && new.fingerprint == old.fingerprint

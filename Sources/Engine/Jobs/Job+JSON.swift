@@ -9,7 +9,7 @@ extension Job {
     package func writeMembers(to json: inout JSONWriter, at now: WallTime) {
         json.member("id", id)
         json.member("kind", specification.kind)
-        json.member("subject", specification.subject)
+        json.member("subject", subject)
         json.member("owner", owner.name)
         json.member("state", state.rawValue)
         json.member("created", createdAt.rfc3339)

@@ -138,7 +138,7 @@ extension Node {
             guard let stored else { return nil }
             if restarts, stored.isFinished, caller.maySee(stored) { return nil }
             guard caller.maySee(stored),
-                job.specification.describesSameWork(as: stored.specification)
+                job.specification.describesSameWork(as: stored)
             else {
                 throw Failure(.jobExists, "another job has the ID \(job.id); nothing was started")
             }

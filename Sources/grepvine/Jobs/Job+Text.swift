@@ -38,7 +38,7 @@ extension Job {
                 job.id, job.specification.kind, job.state.rawValue, job.owner.name,
                 job.createdAt.rfc3339.prefix(19) + "Z", "\(job.doneParts)/\(job.parts.count)",
                 BenchReport.grouped(job.counts.applied),
-                printable(String(job.specification.subject.prefix(40))),
+                printable(String(job.subject.prefix(40))),
             ]
         }
         return TextTable.text([header] + rows, leftAligned: header.count)
@@ -68,8 +68,9 @@ extension Job {
     }
 
     private var selection: [(name: String, value: String)] {
-        guard case .grep(let work) = specification else { return [("file", specification.subject)] }
-        var rows = [(work.query.options.inverted ? "not pattern" : "pattern", work.query.pattern)]
+        guard case .grep(let work) = specification else { return [("file", subject)] }
+        var rows = [(work.query.options.inverted ? "not pattern" : "pattern", subject)]
+        if isFinished { rows = [] }
         if !work.query.keyPrefix.isEmpty {
             rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))
         }
