@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineClient
+import GrepvineTransport
 import Testing
 
 extension ClusterTests {
@@ -33,6 +34,11 @@ extension ClusterTests {
                 let done = try await tool("grep needle --delete --yes")
                 #expect(done.contains("completed: 60 of 60 documents deleted"))
                 _ = try await tool("grep needle --consistency quorum", at: 1, exits: 1)
+
+                _ = try cluster.redis(0).call("RPUSH", "queue", "hay", "straw")
+                let preview = try await tool("grep hay --delete --dry-run")
+                #expect(preview.hasPrefix("41 documents match, including 1 whole collection"))
+                #expect(preview.contains("\n  queue (collection)\n  key60\n"))
 
                 let started = try await tool("grep hay --expire 1h --yes --no-wait")
                 let id = try #require(started.split(separator: "\n").last)

@@ -55,6 +55,8 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     package static let chunkedSet = GrepvineContentType(rawValue: 23)
     package static let chunkedSortedSet = GrepvineContentType(rawValue: 24)
     package static let chunkedStream = GrepvineContentType(rawValue: 25)
+    /// Selects all types of collections in a `GrepFilter`. No record has this type.
+    package static let anyCollection = GrepvineContentType(rawValue: 255)
 
     package var isCollection: Bool { rawValue >= 16 }
 

@@ -21,7 +21,9 @@ package struct DocumentSelector: Sendable {
         key: UnsafeRawBufferPointer, contentType type: ContentType, written: WallTime
     ) -> Bool {
         if type.isHidden { return false }
-        if let contentType, contentType != type.unchunked { return false }
+        if let contentType, contentType != type.unchunked {
+            guard contentType == .anyCollection, type.isCollection else { return false }
+        }
         if let notBefore, written < notBefore { return false }
         if let scope, unsafe !scope.contains(key.bytes) { return false }
         return unsafe keys.admits(inPlace: key)

@@ -44,6 +44,18 @@ struct Console: Sendable {
         _ = errors.flush()
     }
 
+    /// Whether a person can see a question and answer it.
+    var canAsk: Bool { errors.isTerminal && isatty(STDIN_FILENO) == 1 }
+
+    /// Asks a question on the terminal, and throws unless the answer is yes.
+    func confirm(_ question: String) throws(CommandError) {
+        errors.write("\(question) [y/N] ")
+        _ = errors.flush()
+        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
+            throw CommandError("not confirmed; nothing was changed")
+        }
+    }
+
     /// Returns whether to colour the output. `--color` takes precedence, then NO_COLOR,
     /// CLICOLOR_FORCE and TERM.
     func usesColor(_ choice: String, evenOffTerminal: Bool = false) -> Bool {

@@ -1,8 +1,6 @@
-import Glibc
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineSearch
-import GrepvineTransport
 
 /// Runs `grep --delete` or `grep --expire`: counts the documents, asks, and starts a job.
 struct GrepChange {
@@ -39,8 +37,7 @@ struct GrepChange {
         guard values["consistency"] == nil || query.consistency == .quorum else {
             throw CommandError("\(name) always searches at QUORUM")
         }
-        let canAsk = invocation.console.errors.isTerminal && isatty(STDIN_FILENO) == 1
-        guard canAsk || values.toggle("yes") || values.toggle("dry-run") else {
+        guard invocation.console.canAsk || values.toggle("yes") || values.toggle("dry-run") else {
             throw CommandError(
                 "\(name) asks for confirmation, which needs a terminal; use --yes to confirm, or"
                     + " --dry-run to count the documents; nothing was changed")
@@ -56,16 +53,15 @@ struct GrepChange {
         var work = GrepJob(query, action)
         // The cutoff precedes the count, so the job changes no document that was not counted.
         if !values.toggle("dry-run") { work.cutoff = try await client.jobs(.cutoff).cutoff }
-        let count = try await count(work, client)
-        work.expectedCount = count
-        guard count > 0, !values.toggle("dry-run") else {
+        let preview = try await ChangePreview(work, client)
+        work.expectedCount = preview.count
+        guard preview.count > 0, !values.toggle("dry-run") else {
             console.output.write(
                 values.toggle("json")
-                    ? JSONWriter.line { $0.member("matched", count) }
-                    : "\(Self.matches(count)); nothing was changed\n")
-            return count > 0 ? .success : .negative
+                    ? preview.json : "\(preview.summary); nothing was changed\n\(preview.keyLines)")
+            return preview.count > 0 ? .success : .negative
         }
-        try confirm(count)
+        try confirm(preview)
         // With an ID of its own, the client can repeat the request after a lost reply.
         let id = String(UInt64.random(in: 1 << 44..<1 << 48), radix: 16)
         let report: JobReport
@@ -87,37 +83,14 @@ struct GrepChange {
         return try await JobWatcher(id: id, invocation: invocation).wait(client, from: report)
     }
 
-    private func count(_ work: GrepJob, _ client: Client) async throws -> Int {
-        var count = 0
-        for try await event in client.grep(work.searchQuery) {
-            switch event {
-            case .hit(let hit): if work.covers(hit.version) { count += 1 }
-            case .summary(var summary):
-                summary.cursor = nil
-                let outcome = GrepOutcome(summary, hasMatches: true, query: nil)
-                guard let problem = outcome.messages.first else { break }
-                throw CommandError("\(problem); nothing was changed", .partial)
-            }
-        }
-        return count
-    }
-
-    private func confirm(_ count: Int) throws(CommandError) {
-        guard !values.toggle("yes") else { return console.printMessage(Self.matches(count)) }
-        let object = count == 1 ? "it" : "them"
+    private func confirm(_ preview: ChangePreview) throws(CommandError) {
+        guard !values.toggle("yes") else { return console.printMessage(preview.summary) }
+        let object = preview.count == 1 ? "it" : "them"
         let question =
             switch action {
             case .delete: "Delete \(object)?"
             case .expire(let ttl): "Let \(object) expire in \(DurationFormat.text(ttl))?"
             }
-        console.errors.write("\(Self.matches(count)). \(question) [y/N] ")
-        _ = console.errors.flush()
-        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
-            throw CommandError("not confirmed; nothing was changed")
-        }
-    }
-
-    private static func matches(_ count: Int) -> String {
-        count == 1 ? "1 document matches" : "\(BenchReport.grouped(count)) documents match"
+        try console.confirm("\(preview.summary):\n\(preview.keyLines)\(question)")
     }
 }

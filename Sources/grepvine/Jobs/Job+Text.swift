@@ -83,7 +83,7 @@ extension Job {
     }
 
     /// Replaces control characters, because other users' text reaches an administrator's terminal.
-    private static func printable(_ text: String) -> String {
+    static func printable(_ text: String) -> String {
         let scalars = text.unicodeScalars.map {
             $0.properties.generalCategory == .control ? "?" : $0
         }
