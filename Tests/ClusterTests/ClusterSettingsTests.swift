@@ -50,6 +50,19 @@ extension ClusterTests {
             }
         }
 
+        @Test("switching on eviction needs a confirmation if it would delete keys")
+        func destructiveChange() async throws {
+            try await ProcessCluster.run(arguments: ["--max-memory", "16m"]) { cluster in
+                let (redis, value) = (try cluster.redis(0), String(repeating: "x", count: 20_000))
+                for index in 0..<700 { _ = try redis.call("SET", "k\(index)", value) }
+                let refused = try await Self.tool("config set eviction s3fifo", at: 0, cluster)
+                try #require(refused.code == 2 && refused.output.contains("--yes"))
+                try #require(try Self.policy(at: 0, cluster) == "noeviction")
+                let set = try await Self.tool("config set eviction s3fifo --yes", at: 0, cluster)
+                try #require(set.code == 0, "\(set.output)")
+            }
+        }
+
         @Test("the safe flag wins at formation, and config set changes all nodes for good")
         func change() async throws {
             try await ProcessCluster.run(starting: false) { cluster in

@@ -4,6 +4,13 @@ import Testing
 
 @Suite("Safeguards against unintended deletions")
 struct SafeguardTests {
+    @Test("the forecast of a rebalance gives a process at most one replica of each key")
+    func shares() {
+        let weights = ["a": 600, "b": 100, "c": 100]
+        let expected: [String: Double] = ["a": 1, "b": 0.5, "c": 0.5]
+        #expect(EvictionForecast.shares(of: weights, replicas: 2) == expected)
+    }
+
     @Test(
         "an empty pattern in a list is refused before anything is counted",
         arguments: [["-e", "a", "-e", ""], ["-Fx", "-e", "", "-e", "a"], ["-f", "list"], ["a|"]])

@@ -99,7 +99,8 @@ struct SpillTests {
         for number in 0..<count {
             #expect(Self.put(number, number + 1, Self.value(number, 1), in: &store) == .accepted)
         }
-        let kept = store.liveKeys
+        let (kept, evictable) = (store.liveKeys, store.evictableBytes)
+        #expect(evictable > Self.limit)
         store.setEvictionMode(.evicting)
         let remaining = store.liveKeys
         #expect(kept == count && remaining < count / 3)

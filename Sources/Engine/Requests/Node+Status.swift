@@ -106,6 +106,7 @@ extension Node {
         health.memory = replica.store.usedBytes
         health.memoryLimit = replica.store.maxUsedBytes
         health.evicts = context.limits.eviction != .noeviction
+        health.evictableBytes = replica.store.evictableBytes
         return health
     }
 

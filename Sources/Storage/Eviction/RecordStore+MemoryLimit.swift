@@ -43,6 +43,8 @@ extension RecordStore {
     package var usedBytes: Int { liveBytes + indexBytes }
     /// `usedBytes`, and the bytes of the records that were spilled to disk.
     package var dataBytes: Int { usedBytes + (hasColdValues ? statistics.coldBytes : 0) }
+    /// The bytes that eviction would remove: all that were spilled, and those above its threshold.
+    package var evictableBytes: Int { dataBytes - min(usedBytes, evictionThresholds.soft) }
 
     /// The limit of `usedBytes`; nil if the store has no memory limit.
     package var maxUsedBytes: Int? { configuration.memoryLimit == nil ? nil : capacity }

@@ -23,12 +23,14 @@ extension Command {
                 + ClusterSetting.all.map(\.name).joined(separator: ", ")
                 + ". Values are written as for the flags of `serve`. A change of replicas or of a"
                 + " weight starts a rebalance.",
+            "Asks first if the change would make nodes evict data that they hold now.",
             "Waits until each live member has applied the change. Exit code 1 means that one has"
                 + " not confirmed it within --timeout; the change stays in effect.",
         ]
     ) { invocation in
         let (name, value) = ("\(invocation.arguments[0])", "\(invocation.arguments[1])")
         let rollout = try await invocation.cluster.use { client in
+            try await invocation.confirmEviction(setting: name, to: value, client)
             let topology = try await client.change(topology: .set(name: name, value: value))
             var rollout = SettingRollout(name: name, topology: topology)
             await rollout.wait(client, timeout: invocation.values.duration("timeout"))
@@ -37,6 +39,23 @@ extension Command {
         invocation.console.output.write(
             invocation.values.toggle("json") ? rollout.json : rollout.text)
         return rollout.pending.isEmpty ? .success : .negative
+    }
+}
+
+extension Invocation {
+    fileprivate func confirmEviction(setting name: String, to value: String, _ client: Client)
+        async throws
+    {
+        guard !values.toggle("yes") else { return }
+        let bytes = try await EvictionForecast.bytes(setting: name, to: value, client)
+        guard bytes > 0 else { return }
+        let warning =
+            "\(name) \(value) would delete keys: the fullest node would evict about"
+            + " \(ByteSizeFormat.approximate(bytes))"
+        guard console.canAsk else {
+            throw CommandError("\(warning); use --yes to confirm; nothing was changed")
+        }
+        try console.confirm("\(warning). Continue?")
     }
 }
 

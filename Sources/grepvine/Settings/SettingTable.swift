@@ -330,6 +330,9 @@ extension Setting {
             flag: "overwrite", .toggle, .general, for: ["restore"],
             "Overwrite existing keys with those from the backup."),
         Setting(
+            flag: "yes", .toggle, .general, for: ["config set"],
+            "Do not ask before a change that deletes data."),
+        Setting(
             flag: "yes", .toggle, .general, for: ["del"],
             "Confirm deleting all keys selected by --prefix and --glob."),
         Setting(

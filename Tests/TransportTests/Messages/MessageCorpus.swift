@@ -222,6 +222,7 @@ enum MessageCorpus {
         var health = NodeHealth()
         (health.problem, health.evicts) = ("recovering 3 partitions", true)
         (health.keys, health.memory, health.memoryLimit) = (7, 1 << 40, 1 << 41)
+        health.evictableBytes = 9
         return health
     }()
 

@@ -1,0 +1,59 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineFrontends
+
+/// An estimate of the data that nodes evict because a cluster setting changes.
+enum EvictionForecast {
+    /// Returns the most bytes that one of the members that answer would evict.
+    static func bytes(setting name: String, to value: String, _ client: Client) async throws -> Int
+    {
+        if name == "eviction", value.lowercased() == "s3fifo" {
+            let reports = try await ClusterHealth.query(client).nodes.compactMap(\.health)
+            return reports.filter { !$0.evicts }.map(\.evictableBytes).max() ?? 0
+        }
+        let range = name == "replicas" ? ClusterSetting.replicasRange : ClusterSetting.weightRange
+        guard name == "replicas" || name.hasPrefix("weight."), let number = Int(value),
+            range.contains(number)
+        else { return 0 }
+        // Without eviction, the cluster refuses a rebalance for which it has no space.
+        let topology = try await client.topology()
+        guard topology.settings.values["eviction"] == "s3fifo" else { return 0 }
+        var weights: [String: Int] = [:]
+        for member in topology.members { weights[weightName(member)] = Int(member.weight) }
+        let before = shares(of: weights, replicas: Int(topology.replicas))
+        if weights[name] != nil { weights[name] = number }
+        let after = shares(
+            of: weights, replicas: name == "replicas" ? number : Int(topology.replicas))
+        var excess = 0.0
+        for node in try await ClusterHealth.query(client).nodes {
+            guard let health = node.health, let limit = health.memoryLimit,
+                let member = topology.members.first(where: { $0.id == node.member.id }),
+                let old = before[weightName(member)], let new = after[weightName(member)],
+                new > old * 1.001
+            else { continue }
+            // Eviction starts a twelfth below the limit for live data.
+            let needed: Double = Double(health.memory) * new / old
+            excess = max(excess, needed - Double(limit - limit / 12))
+        }
+        return Int(exactly: excess.rounded()) ?? .max
+    }
+
+    /// Returns the fraction of all keys that each process stores, ignoring zones.
+    static func shares(of weights: [String: Int], replicas: Int) -> [String: Double] {
+        var copies = Double(replicas)
+        var total = weights.values.reduce(0, +)
+        var shares: [String: Double] = [:]
+        for (name, weight) in weights.sorted(by: { $0.value > $1.value }) {
+            let share: Double = min(1, copies * Double(weight) / Double(total))
+            shares[name] = share
+            copies -= share
+            total -= weight
+        }
+        return shares
+    }
+
+    private static func weightName(_ member: Member) -> String {
+        "weight." + (member.process.isEmpty ? member.name : member.process)
+    }
+}
