@@ -83,7 +83,7 @@ extension AtomicCommand {
         var changed = value
         do throws(CommandFailure) {
             let reply = try handler(&changed, CommandArguments(arguments), context)
-            try changed?.checkSize(context)
+            try changed?.checkSize(context, replacing: value)
             // Each command of a batch has been checked by itself.
             if name != "together" { try reply.checkSize() }
             value = changed

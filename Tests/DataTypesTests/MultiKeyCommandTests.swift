@@ -31,6 +31,30 @@ struct MultiKeyCommandTests {
         #expect(Self.replies(commands) == ["2", "2", "OK", "1", "3", "3"])
     }
 
+    @Test("data above a lowered size limit can be read, expired and renamed, but not added")
+    func loweredLimit() {
+        var values: [Key: StoredValue?] = [:]
+        for key in ["a", "b", "c"] as [Key] { values[key] = .some(nil) }
+        func run(_ command: String, limit: Int) -> String {
+            var transaction = TransactionContext(
+                values, AtomicCommand.Context(now: Self.now, maxValueSize: limit))
+            let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
+            values = transaction.values
+            return reply.text()
+        }
+        let long = String(repeating: "x", count: 50)
+        for command in ["APPEND a \(long)", "RPUSH b s \(long)"] { _ = run(command, limit: 100) }
+        let commands = [
+            "EXPIRE a 9", "PERSIST a", "RENAME a c", "STRLEN c", "EXPIRE b 9", "LPOP b",
+        ]
+        let replies = commands.map { run($0, limit: 20) }
+        #expect(replies == ["1", "1", "OK", "50", "1", "s"])
+        for command in ["APPEND c y", "RPUSH b y\(long)"] {
+            let reply = run(command, limit: 20)
+            #expect(reply.contains("max-value-size"))
+        }
+    }
+
     @Test("a command reports the keys that it needs and that have not been read yet")
     func missingKeys() {
         let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)

@@ -14,6 +14,31 @@ extension StoredValue {
         }
     }
 
+    /// Throws if the value exceeds the maximum value size with data that `old` does not have. The
+    /// limit may have been lowered since `old` was stored.
+    func checkSize(_ context: AtomicCommand.Context, replacing old: StoredValue?)
+        throws(CommandFailure)
+    {
+        do throws(CommandFailure) {
+            try checkSize(context)
+        } catch {
+            guard let old, inheritsExcess(from: old, context) else { throw error }
+        }
+    }
+
+    private func inheritsExcess(from old: StoredValue, _ context: AtomicCommand.Context) -> Bool {
+        guard (try? old.checkSize(context)) == nil else { return false }
+        let (text, oldText) = (bytes, old.bytes)
+        guard contentType.isCollection else { return text.hasSameBytes(as: oldText) }
+        guard context.allowsChunks, contentType.unchunked != .stream || text.count <= oldText.count
+        else { return false }
+        func longLines(_ text: [UInt8]) -> Set<ArraySlice<UInt8>> {
+            let lines = CollectionTextCodec.lineRanges(in: text)
+            return Set(lines.filter { $0.count > context.maxValueSize }.map { text[$0] })
+        }
+        return longLines(text).isSubset(of: longLines(oldText))
+    }
+
     /// Throws if the value cannot be stored within the maximum value size.
     func checkSize(_ context: AtomicCommand.Context) throws(CommandFailure) {
         // Commands on these types check the elements that they add.

@@ -85,7 +85,7 @@ extension TransactionContext {
         let value = try transaction.value(of: source)
         let isFree = try transaction.stored(target) == nil
         guard value != nil, isFree || isReplacing else { return false }
-        try transaction.set(target, to: value)
+        try transaction.set(target, to: value, isCopy: true)
         return true
     }
 
@@ -97,6 +97,6 @@ extension TransactionContext {
         let value = try transaction.value(of: try arguments[1])
         guard value != nil else { throw noSuchKey }
         try transaction.set(try arguments[1], to: nil)
-        try transaction.set(try arguments[2], to: value)
+        try transaction.set(try arguments[2], to: value, isCopy: true)
     }
 }

@@ -287,9 +287,12 @@ package struct TransactionContext: Sendable {
         throw CommandFailure(text: "")
     }
 
-    mutating func set(_ key: [UInt8], to value: StoredValue?) throws(CommandFailure) {
-        try value?.checkSize(context.on(Key(key)))
-        _ = try stored(key)
+    /// - Parameter isCopy: Whether the value comes unchanged from another key.
+    mutating func set(_ key: [UInt8], to value: StoredValue?, isCopy: Bool = false)
+        throws(CommandFailure)
+    {
+        let old = try stored(key)
+        try value?.checkSize(context.on(Key(key)), replacing: isCopy ? value : old)
         update(Key(key), to: value)
     }
 

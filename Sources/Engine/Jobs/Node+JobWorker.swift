@@ -74,6 +74,10 @@ extension Node {
         case .atomic(.null, _), .atomic(.array([.integer(0)]), _):
             jobs.attempt?.counts.skipped += 1
         case .failure(let failure): jobs.attempt?.fail(failure)
+        case .atomic(.error(let text), _): jobs.attempt?.fail(Failure(.badRequest, text))
+        case .atomic(.array(let replies), _):
+            guard case .error(let text)? = replies.first else { fallthrough }
+            jobs.attempt?.fail(Failure(.badRequest, text))
         default: jobs.attempt?.fail(Failure(.badRequest, "unexpected reply for the key \(key)"))
         }
     }
