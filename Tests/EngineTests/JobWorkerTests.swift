@@ -188,6 +188,16 @@ struct JobWorkerTests {
         }
     }
 
+    @Test("reading the records of jobs does not count as a client's command")
+    func listingIsNotCounted() throws {
+        _ = try report(creation())
+        _ = try finish()
+        let before = node.test.node.context.metrics.atomicCommands
+        _ = try report(.list)
+        let after = node.test.node.context.metrics.atomicCommands
+        #expect(after == before)
+    }
+
     @Test("a job continues and is listed again after the index has been lost")
     func lostIndex() throws {
         _ = try report(creation())

@@ -262,7 +262,9 @@ extension AtomicCommandCoordinator {
     ) {
         guard let round = queue.round else { return }
         if queue.shouldSplitRound(after: response) { return requeueRound(queue.key) }
-        context.metrics.atomicCommands += UInt64(round.batch.count)
+        if !InternalKey.isSystemRecord(queue.key.bytes) {
+            context.metrics.atomicCommands += UInt64(round.batch.count)
+        }
         for index in round.batch.indices {
             let requester = round.batch[index].requester
             if case .atomic(_, let version) = response {
