@@ -62,6 +62,15 @@ struct GrepPrinterTests {
         #expect(ours == theirs)
     }
 
+    @Test("a quiet search with statistics prints only the totals of all documents")
+    func quietStatistics() throws {
+        let argv = ["-q", "--stats", "foo"]
+        let ours = try Self.ours(argv).bytes.split(separator: 0x0a)
+        let theirs = try Ripgrep.run(argv, over: Self.documents).bytes.split(separator: 0x0a)
+        #expect(ours.count == theirs.count)
+        for (line, expected) in zip(ours, theirs).prefix(3) { #expect(line == expected) }
+    }
+
     @Test("a value with a NUL byte is searched by default and reported as a binary match")
     func binaryByDefault() throws {
         let documents = [(key: "a", text: Array("x\0foo\n".utf8)), (key: "b", text: [0x66, 0])]

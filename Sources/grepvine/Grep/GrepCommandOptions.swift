@@ -17,7 +17,7 @@ struct GrepCommandOptions {
     ) throws(CommandError) {
         var arguments = arguments[...]
         let patterns = try Self.patterns(values, &arguments, console)
-        isQuiet = values.toggle("quiet")
+        isQuiet = values.toggle("quiet") && !values.toggle("stats")
         if values.toggle("files") {
             guard values.optionalInteger("limit") == nil else {
                 throw CommandError(
@@ -168,6 +168,9 @@ struct GrepCommandOptions {
         } else if keys || isQuiet {
             style.format = .keys
             query.output = values.toggle("files-without-match") ? .keysWithoutMatch : .keys
+        }
+        if style.omitsHits, query.output != .keysWithoutMatch {
+            query.output = query.options.inverted ? .lineCounts : .matchCounts
         }
         if isQuiet, query.limit == nil { query.limit = 1 }
     }

@@ -32,6 +32,7 @@ struct GrepPrinter {
     mutating func print(
         _ hit: DocumentHit, isExplicit: Bool = false, isLast: Bool = true, to bytes: inout [UInt8]
     ) {
+        guard !style.omitsHits else { return statistics.add(hit, isFirst: true, printed: 0) }
         let start = bytes.count
         let isFirst = current == nil
         var document = current ?? DocumentProgress(nextLine: hit.lines.first?.number ?? 1)

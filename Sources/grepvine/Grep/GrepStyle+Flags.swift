@@ -15,6 +15,7 @@ extension GrepStyle {
         offsets = values.toggle("byte-offset")
         trims = values.toggle("trim")
         statistics = values.toggle("stats")
+        omitsHits = values.toggle("stats") && values.toggle("quiet")
         showsKeys =
             !values.toggle("no-filename")
             && (values.optionalToggle("with-filename") ?? (perMatch || files?.isOneFile != true))

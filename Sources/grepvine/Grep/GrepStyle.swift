@@ -40,6 +40,8 @@ struct GrepStyle: Hashable, Sendable {
     var endsKeysWithNUL = false
     var endsLinesWithCRLF = false
     var statistics = false
+    /// Whether hits are only counted for the statistics (`--quiet` with `--stats`).
+    var omitsHits = false
     /// Whether the search of a document stops at its first NUL byte.
     var skipsBinary = true
     /// Whether a line with a NUL byte (an element of a collection) is replaced by a notice.

@@ -66,7 +66,9 @@ struct FileGrep {
 
     private var exitCode: ExitCode {
         let hasHits = printer.statistics.documents > 0
-        if failures > 0, !(hasHits && request.isQuiet) { return .failure }
+        if failures > 0, !(hasHits && (request.isQuiet || request.style.omitsHits)) {
+            return .failure
+        }
         return hasHits ? .success : .negative
     }
 
