@@ -8,7 +8,7 @@ extension Command {
         "backup create", arguments: "DIRECTORY", arity: 1...1,
         summary: "Back up all keys of a running cluster to a new directory.",
         details: [
-            "Each key is read at the same consistency level as `get` and saved with its"
+            "Each key is read at QUORUM, whatever the default level is, and saved with its"
                 + " expiry time. Writes continue during the backup, so it is not a"
                 + " point-in-time snapshot. Exit code 3 means that some partitions or keys could"
                 + " not be read; the backup is then marked incomplete."
@@ -16,7 +16,7 @@ extension Command {
     ) { invocation in
         let directory = invocation.path
         let console = invocation.console
-        var pages = try KeyPager(invocation.values, fromAllOwners: true)
+        var reader = try EntryReader(invocation.values, maxBatchSize: 4096)
         let began = SystemClock.now().wall
         var writer = try withCommandError { () throws(DataDirectoryError) in
             try BackupWriter(directory)
@@ -28,28 +28,25 @@ extension Command {
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
         try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
-            var reader = EntryReader(client: client, level: nil, maxBatchSize: 4096)
-            while !pages.isFinished {
-                var keys = try await pages.next(client)[...]
-                while !keys.isEmpty {
-                    for (key, result) in try await reader.readBatch(from: &keys) {
-                        switch result {
-                        case .failure(let failure): unreadable.append((key, failure))
-                        case .success(let entry):
-                            try withCommandError { () throws(DataDirectoryError) in
-                                try writer.add(Record(key, entry))
-                            }
-                            progress.add(bytes: entry.value.count)
+            while !reader.isFinished {
+                for (key, result) in try await reader.next(client) {
+                    switch result {
+                    case .failure(let failure): unreadable.append((key, failure))
+                    case .success(let entry):
+                        try withCommandError { () throws(DataDirectoryError) in
+                            try writer.add(Record(key, entry))
                         }
+                        progress.add(bytes: entry.value.count)
                     }
-                    console.showProgress(&progress)
                 }
+                console.showProgress(&progress)
             }
         }
         console.errors.write(progress.clearLineSequence)
         for (key, failure) in unreadable {
             console.printMessage("grepvine: \(key) is not in the backup: \(failure.cause)")
         }
+        let pages = reader.pages
         let missing = Set(pages.gaps.missing + unreadable.map { Partition(of: $0.key) }).count
         let manifest = try withCommandError { () throws(DataDirectoryError) in
             try writer.finish(began: began, missing: missing)

@@ -1,31 +1,39 @@
 import GrepvineClient
 import GrepvineDistCore
 
-/// Reads listed keys in batches, for `backup create` and `export`. The number of keys in a batch
-/// adapts so that it returns about 4 MiB of values.
+/// Lists and reads the selected keys at QUORUM, for `backup create` and `export`, and retries
+/// transient failures. The number of keys in a batch adapts so that it has about 4 MiB of values.
 struct EntryReader {
     private static let maxBytes = 4 << 20
 
-    private let client: Client
-    private let level: Consistency?
+    private(set) var pages: KeyPager
+    /// The keys that are listed but not yet read.
+    private var unread: ArraySlice<Key> = []
+    /// The first page is not retried, so that a wrong address fails at once.
+    private var retryLimit = Duration.zero
     private let maxBatchSize: Int
     private var batchSize = 16
 
-    init(client: Client, level: Consistency?, maxBatchSize: Int) {
-        self.client = client
-        self.level = level
+    init(_ values: ResolvedSettings, maxBatchSize: Int) throws(CommandError) {
+        pages = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
         self.maxBatchSize = maxBatchSize
     }
 
-    /// Removes a batch from the front of `keys` and returns its entries in order. Keys that have
-    /// been deleted since they were listed are omitted. A collection that cannot be reassembled
-    /// yields a failure, so that it does not prevent the other keys from being read.
-    mutating func readBatch(
-        from keys: inout ArraySlice<Key>
+    var isFinished: Bool { pages.isFinished && unread.isEmpty }
+
+    /// Returns the next entries in order. Keys that have been deleted since they were listed are
+    /// omitted. A collection that cannot be reassembled yields a failure, so that it does not
+    /// prevent the other keys from being read.
+    mutating func next(
+        _ client: Client
     ) async throws(Failure) -> [(key: Key, result: Result<Entry, Failure>)] {
-        let batch = keys.prefix(batchSize)
-        let results = try await Failure.catching { try await read(batch) }
-        keys.removeFirst(batch.count)
+        if unread.isEmpty { unread = try await nextPage(client)[...] }
+        retryLimit = .seconds(30)
+        let batch = unread.prefix(batchSize)
+        let results = try await RetryPolicy(limit: retryLimit).run { () throws(Failure) in
+            try await Failure.catching { try await Self.read(batch, client) }
+        }
+        unread.removeFirst(batch.count)
         let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
         batchSize =
             bytes > Self.maxBytes ? max(1, batchSize / 2) : min(maxBatchSize, batchSize * 2)
@@ -36,18 +44,26 @@ struct EntryReader {
         }
     }
 
-    private func read(
-        _ keys: ArraySlice<Key>
+    private mutating func nextPage(_ client: Client) async throws(Failure) -> [Key] {
+        let (before, policy) = (pages, RetryPolicy(limit: retryLimit))
+        return try await policy.run { () throws(Failure) in
+            pages = before
+            return try await Failure.catching { try await pages.next(client) }
+        }
+    }
+
+    private static func read(
+        _ keys: ArraySlice<Key>, _ client: Client
     ) async throws -> [Key: Result<Entry, Failure>] {
         do {
-            return try await client.get(keys, consistency: level).mapValues { .success($0) }
+            return try await client.get(keys, consistency: .quorum).mapValues { .success($0) }
         } catch let failure as Failure where failure.affectsOneKey {
             // Find the affected keys by reading each key alone.
         }
         var results: [Key: Result<Entry, Failure>] = [:]
         for key in keys {
             do {
-                results[key] = try await client.get(key, consistency: level).map { .success($0) }
+                results[key] = try await client.get(key, consistency: .quorum).map { .success($0) }
             } catch let failure as Failure where failure.affectsOneKey {
                 results[key] = .failure(failure)
             }

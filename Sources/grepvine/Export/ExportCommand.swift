@@ -16,10 +16,10 @@ extension Command {
         ]
     ) { invocation in
         let console = invocation.console
-        let pages = try KeyPager(invocation.values, fromAllOwners: true, consistency: .quorum)
+        let reader = try EntryReader(invocation.values, maxBatchSize: ExportRun.maxBatchSize)
         let name = invocation.arguments.first.flatMap { $0 == "-" ? nil : $0 }
         let file = try name.map(ExportFile.init)
-        var run = ExportRun(invocation, pages, to: file?.output ?? console.output)
+        var run = ExportRun(invocation, reader, to: file?.output ?? console.output)
         do {
             try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
                 try await run.run(client)
@@ -43,20 +43,19 @@ extension Command {
 /// One run of `export`: lists the keys in pages, reads them in batches and writes their lines.
 private struct ExportRun {
     /// The most values in memory at once.
-    private static let maxBatchSize = 64
+    static let maxBatchSize = 64
 
     private let console: Console
     private let output: BufferedOutput
     private let writesDocuments: Bool
-    private let retries = RetryPolicy(limit: .seconds(30))
-    private var pages: KeyPager
+    private var reader: EntryReader
     private var progress: TransferProgress
     private var omitted = 0
 
-    init(_ invocation: Invocation, _ pages: KeyPager, to output: BufferedOutput) {
+    init(_ invocation: Invocation, _ reader: EntryReader, to output: BufferedOutput) {
         console = invocation.console
         self.output = output
-        self.pages = pages
+        self.reader = reader
         writesDocuments = invocation.values.toggle("documents")
         progress = TransferProgress(
             "keys", isTerminal: console.errors.isTerminal,
@@ -70,16 +69,9 @@ private struct ExportRun {
 
     mutating func run(_ client: Client) async throws {
         defer { console.errors.write(progress.clearLineSequence) }
-        var reader = EntryReader(client: client, level: .quorum, maxBatchSize: Self.maxBatchSize)
-        while !pages.isFinished, !output.isClosed {
-            var keys = try await nextPage(client)[...]
-            while !keys.isEmpty, !output.isClosed {
-                let batch = try await retries.run { () throws(Failure) in
-                    try await reader.readBatch(from: &keys)
-                }
-                for (key, result) in batch { write(key, result) }
-                if !output.isTerminal { console.showProgress(&progress) }
-            }
+        while !reader.isFinished, !output.isClosed {
+            for (key, result) in try await reader.next(client) { write(key, result) }
+            if !output.isTerminal { console.showProgress(&progress) }
         }
         guard output.flush(), !output.isClosed else {
             throw CommandError("the export is incomplete: its output is closed or the disk is full")
@@ -88,23 +80,12 @@ private struct ExportRun {
 
     /// Prints what is missing. Returns true if the export is complete.
     func reportGaps() -> Bool {
-        let outcome = pages.outcome(found: true)
+        let outcome = reader.pages.outcome(found: true)
         for message in outcome.messages { console.printMessage("grepvine: \(message)") }
         if omitted > 0 {
             console.printMessage("grepvine: \(BenchReport.grouped(omitted)) keys were not exported")
         }
         return outcome.code == .success && omitted == 0
-    }
-
-    /// Lists the next page. The first page is not retried, so that a wrong address fails at once.
-    private mutating func nextPage(_ client: Client) async throws(Failure) -> [Key] {
-        let (before, policy) = (
-            pages, progress.itemCount == 0 ? RetryPolicy(limit: .zero) : retries
-        )
-        return try await policy.run { () throws(Failure) in
-            pages = before
-            return try await Failure.catching { try await pages.next(client) }
-        }
     }
 
     private mutating func write(_ key: Key, _ result: Result<Entry, Failure>) {
