@@ -70,6 +70,7 @@ extension ClusterTests {
                 }
                 let again = try await Self.tool(cluster, "backup", "create", directory)
                 #expect(again.code == 2 && again.output.contains("is not empty"))
+                #expect(!again.output.contains("remove"))
                 let verified = try await Self.tool(cluster, "backup", "verify", directory)
                 #expect(verified.code == 0 && verified.output.contains("507 keys are valid"))
                 let list = try await Self.tool(

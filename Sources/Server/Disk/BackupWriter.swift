@@ -27,8 +27,7 @@ package struct BackupWriter {
             guard errno == EEXIST else { throw DataDirectoryError.system("create", directory) }
             guard try DurableFile.names(in: directory).isEmpty else {
                 throw DataDirectoryError(
-                    description: "\(directory) is not empty; choose a new directory, or remove the"
-                        + " files of the unfinished backup")
+                    description: "\(directory) is not empty; choose a new directory")
             }
         }
         guard mkdir(directory + "/records", 0o700) == 0 else {
