@@ -10,6 +10,8 @@ package struct NodeHealth: Hashable, Sendable {
     package var memoryLimit: Int?
     /// Whether the node evicts values at its memory limit. If false, it rejects writes.
     package var evicts = false
+    /// Number of unexpired values that the node has chosen to evict since it started.
+    package var evictions = 0
     /// The bytes of data that the node would delete if it began to evict.
     package var evictableBytes = 0
     /// The node's counters. Only reports to other members have them.

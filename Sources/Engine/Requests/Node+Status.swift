@@ -107,6 +107,7 @@ extension Node {
         health.memoryLimit = replica.store.maxUsedBytes
         health.evicts = context.limits.eviction != .noeviction
         health.evictableBytes = replica.store.evictableBytes
+        health.evictions = Int(clamping: replica.store.statistics.evictions.unread)
         return health
     }
 

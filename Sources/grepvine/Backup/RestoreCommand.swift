@@ -13,7 +13,8 @@ extension Command {
         details: [
             "The cluster must be empty unless --overwrite is given. Keys that have"
                 + " expired since the backup are skipped. Exit code 3 means that the backup is"
-                + " incomplete, or that some keys are corrupt in it or could not be written.",
+                + " incomplete, that some keys are corrupt in it or could not be written, or that"
+                + " the cluster evicted keys meanwhile.",
             "With --db, --prefix or --glob, restores only the selected keys, and the cluster may"
                 + " hold others. Exit code 1 means that none of the backup's keys was selected.",
         ]
@@ -29,7 +30,9 @@ extension Command {
                 try await client.requireNoKeys(in: listing)
             }
             var run = RestoreRun(invocation, manifest, listing)
-            return try await run.run(files, client)
+            let evictions = await EvictionCheck(client, invocation.console)
+            let code = try await run.run(files, client)
+            return await evictions.finish(code)
         }
     }
 }

@@ -14,8 +14,8 @@ extension Command {
                 + " interruption, and shares the work if it runs several times at once, also on"
                 + " other hosts. After the job has ended, the command imports the whole file again"
                 + " under the same keys. Other inputs cannot be resumed.",
-            "Exit code 3 means that lines were rejected, which are listed on standard error, or"
-                + " that the import was interrupted or cancelled.",
+            "Exit code 3 means that lines were rejected, which are listed on standard error,"
+                + " that the import was interrupted or cancelled, or that keys were evicted.",
             "With --from instead of FILE, the command copies the keys of a running Redis or Valkey"
                 + " server or cluster, with their expiry times. The copy is not a snapshot: stop"
                 + " the writes to the source first. Exit code 3 then means that the copy is"
@@ -65,10 +65,11 @@ private struct Importer {
             name: input.name, size: size, isJSON: invocation.values.toggle("json"),
             console: invocation.console)
         let run = ImportRun(options, sender: sender, report: report)
+        let evictions = await EvictionCheck(client, invocation.console)
         guard let file, try input.read(0..<min(2, size)) != ImportInput.gzipMagic else {
-            return try await stream(run, retries)
+            return try await stream(run, retries, evictions)
         }
-        return try await share(file, run, JobCalls(client: client, retries: retries))
+        return try await share(file, run, JobCalls(client: client, retries: retries), evictions)
     }
 
     private func hash(size: Int) throws(CommandError) -> ImportFile {
@@ -90,7 +91,9 @@ private struct Importer {
             + (6..<stemLength).map { _ in UInt8.random(in: 0...255) }
     }
 
-    private func stream(_ run: ImportRun, _ retries: RetryPolicy) async throws -> ExitCode {
+    private func stream(_ run: ImportRun, _ retries: RetryPolicy, _ evictions: EvictionCheck)
+        async throws -> ExitCode
+    {
         var reader = StreamReader(input)
         func noteStop() {
             run.report.note(
@@ -105,7 +108,9 @@ private struct Importer {
                 return !retries.isStopped()
             }
             if !isComplete { noteStop() }
-            return run.report.finish(job: nil, isComplete: isComplete)
+            let loss = await evictions.problem()
+            if let loss { run.report.note(loss) }
+            return run.report.finish(job: nil, isComplete: isComplete && loss == nil)
         } catch {
             noteStop()
             throw error
@@ -113,7 +118,7 @@ private struct Importer {
     }
 
     private func share(
-        _ file: ImportFile, _ run: ImportRun, _ jobs: JobCalls
+        _ file: ImportFile, _ run: ImportRun, _ jobs: JobCalls, _ evictions: EvictionCheck
     ) async throws -> ExitCode {
         let work = ImportJob(
             name: String(input.name.unicodeScalars.suffix(60)), size: file.size,
@@ -140,6 +145,8 @@ private struct Importer {
         let isComplete = worker.job.state == .completed
         if !isComplete { noteStop() }
         try file.checkSize()
-        return run.report.finish(job: worker.job, isComplete: isComplete)
+        let loss = await evictions.problem()
+        if let loss { run.report.note(loss) }
+        return run.report.finish(job: worker.job, isComplete: isComplete && loss == nil)
     }
 }

@@ -10,7 +10,7 @@ extension Command {
                 + " links inside directories are not followed.",
             "Exit code 2 means that a path does not exist, 3 that some files could not be"
                 + " read or stored; they are listed on standard error. Loading stops early if"
-                + " the cluster is full.",
+                + " the cluster is full. The exit code is also 3 if the cluster evicts keys.",
         ]
     ) { invocation in
         let values = invocation.values
@@ -58,6 +58,7 @@ struct LoadRun {
     }
 
     func run(_ client: Client) async -> ExitCode {
+        let evictions = await EvictionCheck(client, console)
         let start = CurrentProcess.monotonicNanoseconds
         var progress = TransferProgress(
             "files", total: walk.files.count, totalBytes: walk.totalBytes,
@@ -88,7 +89,7 @@ struct LoadRun {
         let seconds = Double(CurrentProcess.monotonicNanoseconds - start) / 1e9
         console.output.write(
             isJSON ? report.json(seconds: seconds) : report.summary(seconds: seconds))
-        return report.exitCode
+        return await evictions.finish(report.exitCode)
     }
 
     private func store(_ file: DocumentFile, _ client: Client) async -> Outcome {

@@ -27,7 +27,12 @@ struct Migration {
                 }
             }
             let writer = MigrationWriter(options: options, mode: await mode(client, nodes))
-            return await copy(survey, with: writer)
+            let evictions = await EvictionCheck(client, invocation.console)
+            var report = await copy(survey, with: writer)
+            if !invocation.values.toggle("dry-run"), let problem = await evictions.problem() {
+                report.add(problem: problem)
+            }
+            return report.finish()
         }
     }
 
@@ -88,21 +93,22 @@ struct Migration {
         }
     }
 
-    private func copy(_ survey: SourceSurvey, with writer: MigrationWriter) async -> ExitCode {
+    private func copy(_ survey: SourceSurvey, with writer: MigrationWriter) async -> MigrationReport
+    {
         var report = MigrationReport(
             invocation, total: options.pattern == nil ? survey.keyCount : nil)
         report.add(survey)
         for (address, state) in survey.servers {
             let scanner = SourceScanner(address, state, options, isStopped: interruption.test)
             guard await copy(scanner, at: address, with: writer, &report) else {
-                return report.finish()
+                return report
             }
         }
         switch await Self.blocking({ survey.changes() }) {
         case .success(let changes): for change in changes { report.add(problem: change) }
         case .failure(let error): report.add(problem: error.message)
         }
-        return report.finish()
+        return report
     }
 
     /// Copies the keys of one server. Returns false if the whole copy must stop.

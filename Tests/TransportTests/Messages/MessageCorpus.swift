@@ -223,6 +223,7 @@ enum MessageCorpus {
         (health.problem, health.evicts) = ("recovering 3 partitions", true)
         (health.keys, health.memory, health.memoryLimit) = (7, 1 << 40, 1 << 41)
         health.evictableBytes = 9
+        health.evictions = 12
         return health
     }()
 

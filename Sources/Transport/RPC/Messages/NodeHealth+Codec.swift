@@ -2,12 +2,13 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ condition: NodeHealth) {
-        writeArray(count: condition.activity == nil ? 6 : 10)
+        writeArray(count: condition.activity == nil ? 7 : 11)
         if let complaint = condition.problem { write(complaint) } else { writeNil() }
         write(count: condition.keys)
         write(count: condition.memory)
         write(optional: condition.memoryLimit)
         write(condition.evicts)
+        write(count: condition.evictions)
         write(count: condition.evictableBytes)
         guard let activity = condition.activity else { return }
         write(count: activity.uptimeMilliseconds)
@@ -20,15 +21,16 @@ extension MsgpackWriter {
 extension MsgpackReader {
     package mutating func readNodeCondition() throws(MsgpackError) -> NodeHealth {
         let count = try readArrayCount()
-        guard count == 6 || count == 10 else { throw .invalid("an array of 6 or 10 elements") }
+        guard count == 7 || count == 11 else { throw .invalid("an array of 7 or 11 elements") }
         var condition = NodeHealth()
         if try !readNilIfPresent() { condition.problem = try readString() }
         condition.keys = try readCount()
         condition.memory = try readCount()
         condition.memoryLimit = try readOptionalCount()
         condition.evicts = try readBool()
+        condition.evictions = try readCount()
         condition.evictableBytes = try readCount()
-        guard count == 10 else { return condition }
+        guard count == 11 else { return condition }
         var activity = NodeActivity()
         activity.uptimeMilliseconds = try readCount()
         activity.reads = try readCount()
