@@ -38,6 +38,15 @@ struct WatchTests {
         #expect(damaged.code == .failure && damaged.errors.contains("cursor"))
     }
 
+    @Test("a limit that is reached among the existing keys is an incomplete result")
+    func limitedListing() async throws {
+        let node = try SingleNodeFixture()
+        for key: RawArgument in ["a", "b", "c"] { _ = await node.run("set", key, "one") }
+        #expect(await node.run("watch", "--existing", "--limit=2").code == .partial)
+        #expect(await node.run("grep", "one", "--follow", "--limit=2").code == .partial)
+        #expect(await node.run("watch", "--existing", "--limit=4", "--once").code == .success)
+    }
+
     @Test("a followed grep has the output and the exit codes of grep")
     func follow() async throws {
         let node = try SingleNodeFixture()

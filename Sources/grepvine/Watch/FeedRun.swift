@@ -150,6 +150,10 @@ struct FeedRun<Printer: FeedPrinter>: Sendable {
     /// Returns the reason why the output is incomplete, if it is.
     private func problem(at end: End) -> String? {
         if hasGap { return "the feed had a gap" }
+        // Without a printer, the first match is the whole result.
+        if end == .limit, options.start == .existing, checkpoint == nil, printer != nil {
+            return "--limit was reached among the existing keys, so there is no cursor"
+        }
         guard end == .stopped || end == .caughtUp else { return nil }
         if missingPartitions > 0 { return Self.delayed(missingPartitions) }
         guard end == .stopped else { return nil }
