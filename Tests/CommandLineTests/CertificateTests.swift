@@ -64,7 +64,7 @@ final class CertificateTests {
         }
     }
 
-    @Test("certs renew keeps the authority, the keys and, unless others are given, the hosts")
+    @Test("certs renew keeps the authority, the keys and the hosts")
     func renew() async throws {
         try directory.create(hosts: ["a"], lifetime: .seconds(-60))
         let kept = ["ca.pem", "node-key.pem", "admin-key.pem", "gossip.key"]
@@ -75,6 +75,21 @@ final class CertificateTests {
         _ = try TLSContext(.node(directory: path)).verifyAsNode(named: "node")
         #expect(await ToolRun(["certs", "renew", path, "--hosts", "b"]).code == .success)
         #expect(try [hosts("node.pem").first, hosts("node-b.pem").first] == ["b", "b"])
+        #expect(try hosts("node.pem").contains("a"))
+        try FileManager.default.removeItem(atPath: path + "/node.pem")
+        #expect(await ToolRun(["certs", "renew", path, "--hosts", "b"]).code == .success)
+        #expect(try hosts("node.pem") == ["b"] + CertificateDirectory.loopbackHosts)
+    }
+
+    @Test("an expired authority is refused, and an expiring one named", arguments: [-60, 3600])
+    func oldAuthority(seconds: Int) async throws {
+        try directory.create()
+        try directory.write(CertificateAuthority(lifetime: .seconds(seconds)).root, as: "ca")
+        let expected: ExitCode = seconds < 0 ? .failure : .success
+        for arguments in [["certs", "renew", path], ["certs", "client", path, "alice"]] {
+            let run = await ToolRun(arguments)
+            #expect(run.code == expected && run.errors.contains("expire"), "\(run.errors)")
+        }
     }
 
     @Test("commands and both benchmarks work over TLS")

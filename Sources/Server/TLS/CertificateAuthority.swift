@@ -65,6 +65,11 @@ package struct CertificateAuthority: Sendable {
         }
         let issuer = try Self.certificate(root.certificate)
         defer { X509_free(issuer) }
+        try Self.require(
+            X509_cmp_current_time(X509_getm_notBefore(issuer)) < 0
+                && X509_cmp_current_time(X509_getm_notAfter(issuer)) > 0,
+            "the CA has expired or is not valid yet; check the clock, or create a new CA with"
+                + " `grepvine certs create`")
         let issuerKey = try Self.privateKey(root.key)
         defer { EVP_PKEY_free(issuerKey) }
         try Self.require(
@@ -75,6 +80,14 @@ package struct CertificateAuthority: Sendable {
         return try Self.sign(
             name, key: key, lifetime: lifetime, issuer: issuer, issuerKey: issuerKey,
             extensions: extensions)
+    }
+
+    /// Returns whether the authority expires more than an hour before a new certificate would.
+    package func expires(within lifetime: Duration) throws(CertificateError) -> Bool {
+        let issuer = try Self.certificate(root.certificate)
+        defer { X509_free(issuer) }
+        var end: time_t = Glibc.time(nil) + Int(lifetime.components.seconds - Self.backdating)
+        return X509_cmp_time(X509_getm_notAfter(issuer), &end) < 0
     }
 
     /// Returns the DNS names and IP addresses for which a PEM certificate is valid.

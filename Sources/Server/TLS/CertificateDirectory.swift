@@ -56,14 +56,16 @@ package struct CertificateDirectory: Sendable {
     /// Issues the node and administrator certificates again, and returns the names of the files
     /// written. Existing keys are kept, so a reader never sees a certificate without its key.
     ///
-    /// - Parameter hosts: The hosts to certify; nil for those of the current `node.pem`.
+    /// - Parameter added: The hosts to certify in addition to those of the current `node.pem`.
     @discardableResult
     package func renew(
-        hosts: [String]? = nil, lifetime: Duration = CertificateAuthority.defaultLifetime
+        hosts added: [String] = [], lifetime: Duration = CertificateAuthority.defaultLifetime
     ) throws(CertificateError) -> [String] {
         let authority = try authority()
-        let hosts =
-            if let hosts { hosts } else { try CertificateAuthority.hosts(of: read("node.pem")) }
+        var hosts = added
+        if added.isEmpty || exists("node.pem") {
+            hosts += try CertificateAuthority.hosts(of: read("node.pem"))
+        }
         var files: [File] = []
         for (stem, name, hosts) in try Self.subjects(hosts) {
             let key = exists("\(stem)-key.pem") ? try read("\(stem)-key.pem") : nil

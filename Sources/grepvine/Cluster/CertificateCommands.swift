@@ -41,12 +41,13 @@ extension Command {
         summary: "Issue new node and administrator certificates from the same authority.",
         details: [
             "Replaces each certificate atomically and keeps its key; delete a key file first to"
-                + " get a new key. Running nodes load the new files without a restart."
+                + " get a new key. Running nodes load the new files without a restart.",
+            "--hosts adds to the hosts of node.pem; delete that file first to replace them.",
         ]
     ) { invocation in
         let hosts = invocation.values.texts("hosts")
         return try invocation.writeCertificates { directory, lifetime throws(CertificateError) in
-            try directory.renew(hosts: hosts.isEmpty ? nil : hosts, lifetime: lifetime)
+            try directory.renew(hosts: hosts, lifetime: lifetime)
         }
     }
 }
@@ -59,9 +60,15 @@ extension Invocation {
         guard let path = arguments[0].text else {
             throw CommandError("the directory name must be UTF-8")
         }
+        let (directory, lifetime) = (CertificateDirectory(path), values.duration("expires"))
         do {
-            for name in try write(CertificateDirectory(path), values.duration("expires")) {
+            for name in try write(directory, lifetime) {
                 console.output.write("\(path)/\(name)\n")
+            }
+            if try directory.authority().expires(within: lifetime) {
+                console.printMessage(
+                    "grepvine: warning: the CA expires before these certificates, which are"
+                        + " refused from then on")
             }
         } catch {
             throw CommandError(error.description)
