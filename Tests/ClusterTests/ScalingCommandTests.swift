@@ -53,6 +53,8 @@ extension ClusterTests {
         func joinAndLeave() async throws {
             try await Self.run { cluster in
                 try await Self.tool("leave n1", cluster, exits: 2)
+                try await Self.tool("leave n9", cluster, exits: 2)
+                try await Self.tool("leave n9 --if-member", cluster)
                 try cluster.start(3)
                 let joined = try await Self.tool("topology --wait --json", cluster)
                 #expect(joined.ranges(of: #""state":"active""#).count == 4, "\(joined)")

@@ -15,8 +15,16 @@ extension Command {
         ]
     ) { invocation in
         try await invocation.watchTopology { watcher in
-            let named = try await watcher.fetch().members(named: invocation.names).map(\.member.id)
-            let started = try await watcher.submit(.leave(invocation.names))
+            let first = try await watcher.fetch()
+            let names = invocation.names.filter {
+                !invocation.values.toggle("if-member") || !first.members(named: [$0]).isEmpty
+            }
+            guard !names.isEmpty else {
+                invocation.print(first)
+                return .success
+            }
+            let named = first.members(named: names).map(\.member.id)
+            let started = try await watcher.submit(.leave(names))
             guard !invocation.values.toggle("no-wait") else {
                 return try await invocation.finish(&watcher) { _, _ in true }
             }
