@@ -38,14 +38,21 @@ extension Command {
 }
 
 extension Client {
-    /// Throws if any owner has a key of the listing for which `isSelected` holds.
+    /// Throws if any owner has a key of the listing for which `isSelected` holds, or if some
+    /// partitions cannot be searched.
     func requireNoKeys(
         in listing: GrepQuery, where isSelected: ((Key) -> Bool)? = nil
     ) async throws {
         var query = listing
         query.options.searchesAllOwners = true
         if isSelected == nil { query.limit = 1 }
-        for try await case .hit(let hit) in grep(query) where isSelected?(hit.key) ?? true {
+        for try await event in grep(query) {
+            if case .summary(let summary) = event, !summary.reasons.isSubset(of: [.stale]) {
+                throw CommandError(
+                    "cannot tell whether the cluster is empty: \(summary.missing.count) partitions"
+                        + " were not searched; nothing was written; try again, or use --overwrite")
+            }
+            guard case .hit(let hit) = event, isSelected?(hit.key) ?? true else { continue }
             let key = JSONWriter.quoted(hit.key.description)
             throw CommandError(
                 "the cluster is not empty (found key \(key)); nothing was written; use"

@@ -65,6 +65,9 @@ extension Invocation {
             while !pages.isFinished { count += try await pages.next(client).count }
             return count
         }
+        if let problem = pages.outcome(found: true).messages.first {
+            throw CommandError("\(problem); nothing was deleted", .partial)
+        }
         guard count > 0 else {
             console.output.write("0\n")
             return .negative

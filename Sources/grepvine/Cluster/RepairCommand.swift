@@ -9,7 +9,7 @@ extension Command {
         details: [
             "Anti-entropy repair always runs in the background; this command starts it"
                 + " immediately on every live member. Exit code 3 means that a member did not"
-                + " reply.",
+                + " reply or, without --watch, is down.",
             "With --watch, exit code 1 means that a replica is unreachable, so not all"
                 + " replicas are known to be in sync.",
         ]
@@ -27,7 +27,8 @@ extension Command {
             if values.toggle("watch") { try await watch.wait(for: memberList) }
             watch.print(json: values.toggle("json"))
             if watch.isMissingReplies { return .partial }
-            return values.toggle("watch") && !watch.reachedAllReplicas ? .negative : .success
+            if values.toggle("watch") { return watch.reachedAllReplicas ? .success : .negative }
+            return memberList.members.allSatisfy { $0.liveness == .alive } ? .success : .partial
         }
     }
 }
