@@ -4,7 +4,8 @@ enum CommandLineTool {
     static func run(_ arguments: [RawArgument], on console: Console) async -> ExitCode {
         do {
             let code = try await dispatch(arguments, on: console)
-            return console.output.flush() ? code : .failure
+            if console.output.flush() { return code }
+            return report("cannot write to standard output", .failure, on: console)
         } catch let commandError as CommandError {
             return report(commandError.message, commandError.code, on: console)
         } catch {
