@@ -96,6 +96,25 @@ struct MessageTests {
         }
     }
 
+    @Test("a count of subscribers that could overflow a sum is rejected")
+    func hugeCounts() {
+        let published = PublishReplyMessage(Int.max).encoded()
+        #expect(published.withUnsafeBytes { PublishReplyMessage(decoding: $0) } == nil)
+        let counted = SubscribersReplyMessage([[1]: Int.max]).encoded()
+        #expect(counted.withUnsafeBytes { SubscribersReplyMessage(decoding: $0) } == nil)
+    }
+
+    @Test("the largest timestamp overflows neither a clock nor a successor")
+    func lastTimestamp() {
+        let last = Version.upperBound(HybridTimestamp(rawValue: .max))
+        #expect(last.successor(salt: 0) == last)
+        var clock = VersionClock(origin: 2)
+        clock.advance(last.clock)
+        let first = clock.next(at: TestNode.start)
+        let second = clock.next(at: TestNode.start)
+        #expect(first < second)
+    }
+
     @Test("a corrupt frame from a peer is counted and does not change stored data")
     func hostilePeer() throws {
         let test = TestNode()

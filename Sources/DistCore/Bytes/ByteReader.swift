@@ -18,6 +18,16 @@ package struct ByteReader: Sendable {
     package mutating func readUInt32() -> UInt32? { read() }
     package mutating func readUInt64() -> UInt64? { read() }
 
+    /// The upper bound of a decoded count: larger than any real count, yet small enough that sums
+    /// of counts do not overflow.
+    package static var maxCount: Int { 1 << 48 }
+
+    /// Reads a 64-bit count, size or offset. Returns nil if it exceeds `maxCount`.
+    package mutating func readCount() -> Int? {
+        guard let number = readUInt64(), number <= Self.maxCount else { return nil }
+        return Int(number)
+    }
+
     package mutating func read(count: Int) -> ArraySlice<UInt8>? {
         guard count >= 0, remaining >= count else { return nil }
         defer { offset += count }

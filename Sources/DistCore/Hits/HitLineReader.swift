@@ -44,7 +44,7 @@
     package mutating func next() -> Line? {
         var header = reader
         guard let number = header.read(), let offset = header.read(), let length = header.read(),
-            let flags = header.read()
+            let flags = header.read(), Swift.max(number, offset) <= ByteReader.maxCount
         else { return nil }
         let matches = Matches(reader: header, remaining: flags >> 2, textLength: length)
         var rest = matches

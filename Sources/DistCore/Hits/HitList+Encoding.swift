@@ -5,7 +5,7 @@
 /// lines, the numbers of matching lines and of matches, and the binary offset plus one, or 0.
 extension HitList {
     /// The largest count that is accepted, so that sums of counts cannot overflow.
-    private static let maxCount = 1 << 48
+    private static let maxCount = ByteReader.maxCount
     private static let minRowLength = 21
 
     package func write(to writer: inout ByteWriter) {

@@ -30,6 +30,8 @@ public struct GrepvineVersion: Hashable, Sendable {
     /// - Parameter salt: must differ between concurrent changes of the same record.
     package func successor(salt: UInt64) -> Version {
         let (next, overflow) = origin.addingReportingOverflow(2 + (salt >> 33) << 1)
+        // Only a faulty peer can report the last timestamp, which has no successor.
+        if overflow, clock.rawValue == .max { return .upperBound(clock) }
         return overflow
             ? Version(clock: HybridTimestamp(rawValue: clock.rawValue + 1), origin: salt | 1)
             : Version(clock: clock, origin: next | 1)

@@ -41,7 +41,10 @@ package struct VersionClock: Sendable {
 
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
     /// can be far ahead of the current time if all clocks once ran fast.
-    package mutating func advance(_ clock: HybridTimestamp) { last = max(last, clock) }
+    package mutating func advance(_ clock: HybridTimestamp) {
+        // The limit is after the year 6000, and leaves room for increments.
+        last = max(last, min(clock, HybridTimestamp(rawValue: 1 << 63)))
+    }
 
     /// Advances the clock to a timestamp from a message. Returns false, leaving the clock
     /// unchanged, if the timestamp is too far in the future.

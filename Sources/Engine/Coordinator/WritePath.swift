@@ -313,7 +313,7 @@ struct WritePath: ~Copyable {
         } else {
             next = context.clock.next(above: blockingVersion, at: context.now.wall)
         }
-        guard let next else {
+        guard let next, next > write.coordinator.version else {
             // Fail the write: the version that it must exceed is further ahead than this node's
             // clock may advance (rule V3).
             let step = write.coordinator.fail()

@@ -270,8 +270,8 @@ struct CoordinatedGrep {
 extension GrepSummary {
     fileprivate mutating func add(_ work: SearchStats, of owner: NodeID) {
         guard work != SearchStats() else { return }
-        documentsSearched += work.documents
-        bytesSearched += work.scannedBytes
+        documentsSearched &+= work.documents
+        bytesSearched &+= work.scannedBytes
         if let index = nodeStats.firstIndex(where: { $0.node == owner }) {
             nodeStats[index].stats += work
         } else {
@@ -293,7 +293,7 @@ extension DocumentHit {
             last = line.number
             end = index + 1
             while end < lines.count, !lines[end].isMatch,
-                lines[end].number <= line.number + after
+                lines[end].number - line.number <= after
             { end += 1 }
             break
         }

@@ -378,7 +378,7 @@ extension KeyspaceQueryCoordinator {
         if query.quorumPage != nil {
             return handleQuorumReply(page, from: peer, to: query, id, &context, replica)
         }
-        query.page.count += page.count
+        query.page.count &+= page.count
         query.page.keys += page.keys
         if page.cursor != 0 { query.endPage(at: page.cursor, of: peer) }
         pending[id] = query.waiting.isEmpty ? nil : query

@@ -86,10 +86,10 @@ struct SubscribersReplyMessage: DecodablePeerMessage, Equatable {
         var reader = ByteReader(Array(body))
         counts = [:]
         while reader.remaining > 0 {
-            guard let name = reader.readUInt16Prefixed(), let count = reader.readUInt64() else {
+            guard let name = reader.readUInt16Prefixed(), let count = reader.readCount() else {
                 return nil
             }
-            counts[Array(name)] = Int(clamping: count)
+            counts[Array(name)] = count
         }
     }
 

@@ -50,8 +50,8 @@ struct PublishReplyMessage: DecodablePeerMessage, Equatable {
     init(_ count: Int) { self.count = count }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 8 else { return nil }
-        count = Int(clamping: body.word(at: 0))
+        guard body.count == 8, body.word(at: 0) <= ByteReader.maxCount else { return nil }
+        count = Int(body.word(at: 0))
     }
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {

@@ -33,7 +33,7 @@ struct GrepJSONLinesEncoder {
         (hits, nextHit, nextLine) = (batch.hits, 0, 0)
         (summary, self.elapsed) = (batch.summary, elapsed)
         documents += hits.count
-        matchingLines += hits.entries.reduce(0) { $0 + $1.totals.matchingLines }
+        matchingLines &+= hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines }
     }
 
     /// True if the current batch is the last one.

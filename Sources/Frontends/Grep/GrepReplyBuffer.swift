@@ -90,7 +90,7 @@ final class GrepReplyBuffer {
         return database == wanted ? UnsafeRawBufferPointer(rebasing: key[start...]) : key
     }
 
-    var matchingLines: Int { hits.entries.reduce(0) { $0 + $1.totals.matchingLines } }
+    var matchingLines: Int { hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines } }
 
     /// The reply repeats the key for every line.
     private static func size(of hit: HitList.Entry) -> Int {

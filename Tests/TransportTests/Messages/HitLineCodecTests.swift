@@ -15,10 +15,12 @@ struct HitLineCodecTests {
         }
         return DocumentHit.Line(
             number: Int(
-                truncatingIfNeeded: generator.next() >> UInt64.random(in: 1...63, using: &generator)
+                truncatingIfNeeded: generator.next()
+                    >> UInt64.random(in: 16...63, using: &generator)
             ),
             offset: Int(
-                truncatingIfNeeded: generator.next() >> UInt64.random(in: 1...63, using: &generator)
+                truncatingIfNeeded: generator.next()
+                    >> UInt64.random(in: 16...63, using: &generator)
             ),
             text: (0..<length).map { _ in UInt8.random(in: 0...255, using: &generator) },
             isMatch: Bool.random(using: &generator), matches: matches,
@@ -67,6 +69,15 @@ struct HitLineCodecTests {
             [0x81, 0, 0, 0, 0],
         ] as [[UInt8]] {
             #expect(Self.lines(bytes) == nil)
+        }
+    }
+
+    @Test("a line number or offset that could overflow a sum is rejected")
+    func hugePosition() {
+        for (number, offset) in [(Int.max, 0), (1, Int.max)] {
+            let line = DocumentHit.Line(
+                number: number, offset: offset, text: [97], isMatch: true, matches: [0..<1])
+            #expect(Self.lines(HitLineCodec.encode([line])) == nil)
         }
     }
 

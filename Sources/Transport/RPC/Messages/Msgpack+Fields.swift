@@ -158,9 +158,8 @@ extension MsgpackReader {
         return number
     }
 
-    /// The upper bound of a count in a message: larger than any real count, yet small enough that
-    /// sums of counts do not overflow.
-    package static var maxCount: Int { 1 << 48 }
+    /// The upper bound of a count in a message.
+    package static var maxCount: Int { ByteReader.maxCount }
 
     /// Reads a size or offset in the range `0...maxCount`.
     package mutating func readCount() throws(MsgpackError) -> Int {

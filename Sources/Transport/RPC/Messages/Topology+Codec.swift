@@ -51,6 +51,9 @@ extension MsgpackReader {
             for index in members.indices { members[index].process = try readString() }
             (rebalance, settings) = (try readRebalanceState(), try readClusterSettings())
         }
+        // Each of these is incremented later.
+        let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
+        guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
         let topology = owners.flatMap {
             Topology(
                 cluster: cluster, clusterID: clusterID, epoch: epoch, replicas: replicas,
