@@ -37,7 +37,7 @@ struct BinaryDetectionCutoff {
                 continue
             }
             var contextStart = lineEnd
-            for _ in 0...context where contextStart > bufferStart {
+            for _ in 0...min(context, lineEnd - bufferStart) where contextStart > bufferStart {
                 contextStart = unsafe bytes.lineStart(of: contextStart - 1, from: bufferStart)
             }
             bufferStart = max(contextStart, visited.last { $0 <= lineEnd } ?? 0)

@@ -68,7 +68,7 @@ struct LineCollector {
     private mutating func skipReturnedLines(in bytes: UnsafeRawBufferPointer) {
         func skipLines(_ lines: Int, from start: Int) -> Int {
             var offset = start
-            for _ in 0..<lines where offset < bytes.count {
+            for _ in 0..<min(lines, bytes.count) where offset < bytes.count {
                 offset = unsafe min(bytes.lineFeed(from: offset, to: bytes.count) + 1, bytes.count)
             }
             return offset
