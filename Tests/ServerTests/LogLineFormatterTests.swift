@@ -57,6 +57,12 @@ struct LogLineFormatterTests {
         #expect(WallTime(milliseconds: milliseconds).rfc3339 == text)
     }
 
+    @Test("the earliest and the latest time can be written")
+    func extremeTimes() {
+        #expect(WallTime(milliseconds: .min).rfc3339.hasSuffix("T16:47:04.192Z"))
+        #expect(WallTime(milliseconds: .max).rfc3339.hasSuffix("T07:12:55.807Z"))
+    }
+
     @Test("a slow reader never blocks the writer, and dropped lines are counted in the log")
     func slowReader() throws {
         var ends: [Int32] = [0, 0]

@@ -85,6 +85,13 @@ struct RecordFileTests {
         }
     }
 
+    @Test("a manifest with an impossible count is rejected", arguments: [Int.min, -1, Int.max])
+    func impossibleCount(keys: Int) {
+        let manifest = BackupManifest(
+            began: WallTime(milliseconds: 99), keys: keys, bytes: 6, files: 7, missing: 0)
+        #expect(BackupManifest(decoding: manifest.encoded) == nil)
+    }
+
     @Test("a truncated or corrupt manifest is rejected")
     func manifest() {
         let manifest = BackupManifest(

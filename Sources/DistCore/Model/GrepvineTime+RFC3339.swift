@@ -2,9 +2,9 @@ extension WallTime {
     /// The time in UTC, such as `2026-01-02T03:04:05.678Z`. Valid only for the years 0 to 9999.
     package var rfc3339: String {
         let day = 86_400_000 as Int64
-        let days = milliseconds >= 0 ? milliseconds / day : (milliseconds - day + 1) / day
+        let days = milliseconds >= 0 ? milliseconds / day : (milliseconds + 1) / day - 1
         let (year, month, dayOfMonth) = Self.civil(days)
-        let rest = milliseconds - days * day
+        let rest = (milliseconds % day + day) % day
         let date = "\(Self.digits(year, 4))-\(Self.digits(month, 2))-\(Self.digits(dayOfMonth, 2))"
         let hours = Self.digits(rest / 3_600_000, 2)
         let minutes = Self.digits(rest / 60_000 % 60, 2)

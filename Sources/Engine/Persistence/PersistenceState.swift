@@ -69,6 +69,7 @@ extension PersistenceState {
         isIntact = persisted.isIntact && loaded.corrupt.isEmpty
         metadataSequence = max(
             checkpoint?.metadataSequence ?? 0, loaded.metadataRecords.map(\.number).max() ?? 0)
+        metadataSequence = min(metadataSequence, 1 << 63)  // Leaves room for increments.
         // After a crash that lost writes, metadata newer than the checkpoint may depend on records
         // that never reached the disk.
         let later =

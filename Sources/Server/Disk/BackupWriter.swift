@@ -140,7 +140,8 @@ package struct BackupManifest: Hashable, Sendable {
         var numbers: [String: Int] = [:]
         for line in text.split(separator: UInt8(ascii: "\n")).dropFirst() {
             let words = line.split(separator: UInt8(ascii: " "))
-            guard words.count == 2, let number = Int(String(decoding: words[1], as: UTF8.self))
+            guard words.count == 2, let number = Int(String(decoding: words[1], as: UTF8.self)),
+                (0...ByteReader.maxCount).contains(number)
             else { return nil }
             numbers[String(decoding: words[0], as: UTF8.self)] = number
         }

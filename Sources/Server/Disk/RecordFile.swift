@@ -143,7 +143,7 @@ extension RecordFile {
             var reader = ByteReader(header.dropFirst(RecordFile.magic.count))
             guard let serial = reader.readUInt64(), let high = reader.readUInt64(),
                 let low = reader.readUInt64(), let capacity = reader.readUInt64(),
-                capacity <= 1 << 32
+                capacity <= 1 << 32, serial <= Int64.max
             else { throw RecordFile.corruptHeader(path) }
             self.serial = serial
             owner = NodeID(high: high, low: low)

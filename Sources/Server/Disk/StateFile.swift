@@ -123,7 +123,7 @@ final class StateFile {
         }
         var reader = ByteReader(body)
         guard let high = reader.readUInt64(), let low = reader.readUInt64(),
-            let bootEpoch = reader.readUInt64()
+            let bootEpoch = reader.readUInt64(), bootEpoch <= Int64.max
         else { return nil }
         var state = PersistedNodeState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
         // The older format does not say whether votes were lost, so the node reads the register.

@@ -75,7 +75,7 @@ struct ClusterBench {
             // A round leaves background work, such as indexing, so the order alternates too.
             let order = Array(modes.enumerated())
             for (index, mode) in number.isMultiple(of: 2) ? order : order.reversed() {
-                let seed = UInt64(values.integer("seed") + number)
+                let seed = UInt64(values.integer("seed")) + UInt64(number)
                 let round = try await (mode == .proxy ? access.proxied : access).use {
                     try await workload.round(
                         operation, $0, for: .seconds(values.integer("seconds")), seed: seed)

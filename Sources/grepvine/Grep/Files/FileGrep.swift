@@ -79,9 +79,9 @@ struct FileGrep {
     }
 
     private mutating func search(_ entry: FileWalk.Entry, _ content: FileContentLoader) throws {
-        let modifiedAt = WallTime(
-            milliseconds: Int64(entry.fileInfo.st_mtim.tv_sec) * 1000
-                + Int64(entry.fileInfo.st_mtim.tv_nsec) / 1_000_000)
+        let modifiedAt =
+            WallTime(milliseconds: Int64(entry.fileInfo.st_mtim.tv_nsec) / 1_000_000)
+            + Duration.seconds(entry.fileInfo.st_mtim.tv_sec)
         try content.withBytes(of: entry.path, size: Int(entry.fileInfo.st_size)) { bytes in
             guard passesFilters(entry, modifiedAt, bytes) else { return }
             summary.documentsSearched += 1
