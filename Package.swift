@@ -137,7 +137,7 @@ let package = Package(
             name: "CatalogExample", dependencies: ["GrepvineClient", "GrepvineServer"],
             path: "Examples/Catalog/Sources/Catalog", swiftSettings: common),
         // C.
-        .target(name: "CPOSIX", path: "Sources/CPOSIX"),
+        .target(name: "CPOSIX", dependencies: ["COpenSSL"], path: "Sources/CPOSIX"),
         .target(name: "CLinux", dependencies: ["CPOSIX"], path: "Sources/CLinux"),
         .systemLibrary(
             name: "CZlib", path: "Sources/CZlib", pkgConfig: "zlib",

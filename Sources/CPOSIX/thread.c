@@ -1,9 +1,17 @@
 #include "platform.h"
+#include <openssl/crypto.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
 _Static_assert(sizeof(pthread_t) <= sizeof(uint64_t), "a thread's identifier fits in 64 bits");
+
+/// Keeps OpenSSL from freeing its global state in `exit`, when the threads created here may still
+/// use it or be freeing their own. Only OpenSSL's first initialisation can choose this, so it
+/// happens before `main`. It does not load OpenSSL's configuration.
+__attribute__((constructor)) static void keep_openssl_at_exit(void) {
+    OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
 
 int grepvine_thread_create(uint64_t *thread, void *(*body)(void *), void *argument) {
     pthread_attr_t attributes;
