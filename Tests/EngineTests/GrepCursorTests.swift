@@ -32,7 +32,7 @@ struct GrepCursorTests {
     @Test("a cursor round-trips even if the page limit or minimum versions change")
     func roundTrip() throws {
         let longest = GrepCursor(
-            GrepPosition(key: Key([UInt8](repeating: 9, count: Key.maxLength)), line: .max),
+            GrepPosition(key: Key([UInt8](repeating: 9, count: Key.maxLength)), line: 1 << 48),
             notBefore: WallTime(milliseconds: 1_700_000_000_000))
         for cursor in [Self.cursor, longest, GrepCursor(GrepPosition(key: "k"), notBefore: nil)] {
             let text = cursor.encoded(for: Self.query, cluster: Self.cluster)
@@ -58,6 +58,15 @@ struct GrepCursorTests {
         #expect(Self.failure(text + "A") == GrepCursor.invalid)
         #expect(Self.failure(String(repeating: "A", count: 200_000)) == GrepCursor.invalid)
         #expect(GrepCursor.invalid.code.rawValue == "bad-cursor")
+    }
+
+    @Test("a correctly sealed cursor with a number that could overflow a sum is rejected")
+    func hugeNumbers() {
+        for (line, count) in [(Int.max, 1), (1, Int.max)] {
+            let position = GrepPosition(key: "k", line: line, matchingLines: count)
+            let text = GrepCursor.text(at: position, of: Self.query, cluster: Self.cluster)
+            #expect(Self.failure(text) == GrepCursor.invalid)
+        }
     }
 
     @Test("a cursor from another cluster is rejected")

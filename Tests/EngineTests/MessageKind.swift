@@ -282,7 +282,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
                     partitions: partitions, after: record.key, query: GrepQuery("x|y")),
                 GrepOpenMessage(
                     partitions: partitions, after: nil,
-                    position: GrepPosition(key: record.key, line: 9, matchingLines: .max),
+                    position: GrepPosition(key: record.key, line: 9, matchingLines: 1 << 48),
                     query: GrepQuery("x|y")),
                 GrepOpenMessage(partitions: partitions, after: nil, query: minimumVersionQuery),
                 allowingStale, confirming,

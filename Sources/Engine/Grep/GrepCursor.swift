@@ -2,7 +2,8 @@ package import GrepvineDistCore
 import GrepvineTransport
 
 /// Opaque pagination token for a grep (rule G1). It is authenticated with a key derived from the
-/// cluster ID, so any node can resume from it, and a modified or foreign cursor is rejected.
+/// cluster ID, so any node can resume from it, and a corrupt or foreign cursor is rejected.
+/// Clients know that ID, so the contents are untrusted input.
 package struct GrepCursor: Equatable {
     var position: GrepPosition
     /// The query's maximum record age, converted to an absolute time for the first page. A relative
@@ -41,8 +42,8 @@ package struct GrepCursor: Equatable {
         else { throw Self.invalid }
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),
-            let line = reader.readUInt64().flatMap(Int.init(exactly:)),
-            let matchingLines = reader.readUInt64().flatMap(Int.init(exactly:)),
+            let line = reader.readCount(),
+            let matchingLines = reader.readCount(),
             let time = reader.readUInt64().flatMap(Int64.init(exactly:)),
             let key = reader.readUInt16Prefixed(), reader.remaining == 0
         else { throw Self.invalid }

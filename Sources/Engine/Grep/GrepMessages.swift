@@ -134,8 +134,8 @@ extension [GrepQuery.KeyVersion] {
 extension GrepPosition {
     fileprivate init?(reading reader: inout ByteReader) {
         guard let key = reader.readUInt16Prefixed(),
-            let line = reader.readUInt64().flatMap(Int.init(exactly:)),
-            let matchingLines = reader.readUInt64().flatMap(Int.init(exactly:))
+            let line = reader.readCount(),
+            let matchingLines = reader.readCount()
         else { return nil }
         self.init(key: Key(Array(key)), line: line, matchingLines: matchingLines)
     }
