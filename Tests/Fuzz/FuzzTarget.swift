@@ -18,6 +18,7 @@ private let target: any FuzzTarget.Type = {
     case "commands": CommandsTarget.self
     case "rpc": RPCTarget.self
     case "http": HTTPTarget.self
+    case "cursors": CursorTarget.self
     case "gossip": GossipTarget.self
     case "restore": RestoreTarget.self
     case "patterns": PatternTarget.self
