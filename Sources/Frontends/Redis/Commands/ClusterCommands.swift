@@ -232,7 +232,7 @@ extension Node {
         guard context.configuration.respMode == .cluster else {
             return context.isEstablishedOwner(of: partition)
         }
-        return context.master(of: partition, replica) == context.id
+        return context.master(of: partition, replica) == id
     }
 
     /// Returns true if requests for `partition` get a MOVED redirection.
