@@ -4,6 +4,14 @@ import Testing
 
 @Suite("Safeguards against unintended deletions")
 struct SafeguardTests {
+    @Test("an empty list of what to keep is refused", arguments: ["--delete", "--expire=1h"])
+    func emptyInvertedList(action: String) async {
+        for flags in [["-v", "-f", "list"], ["-v", "-e", "a", "-f", "list"]] {
+            let run = await ToolRun(["grep", action, "--yes"] + flags, files: ["list": ""])
+            #expect(run.code == .failure && run.errors.contains("list is empty"))
+        }
+    }
+
     @Test("the forecast of a rebalance gives a process at most one replica of each key")
     func shares() {
         let weights = ["a": 600, "b": 100, "c": 100]

@@ -60,16 +60,20 @@ struct GrepCommandOptions {
         _ values: ResolvedSettings, _ arguments: inout ArraySlice<RawArgument>, _ console: Console
     ) throws(CommandError) -> [String] {
         var patterns = values.texts("regexp")
+        let changesKeys = values.toggle("delete") || values.optionalDuration("expire") != nil
         for path in values.rawValues("file") {
             let lines = try console.readFile(path == "-" ? "/dev/stdin" : path).split(
                 separator: .lineFeed, omittingEmptySubsequences: false)
+            if changesKeys, values.toggle("invert-match"), lines.allSatisfy({ $0.isEmpty }) {
+                throw CommandError(
+                    "\(path) is empty, so with -v it protects no document; nothing was changed")
+            }
             for (index, line) in lines.enumerated() where index < lines.count - 1 || !line.isEmpty {
                 let line = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
                 guard let text = String(validating: line, as: UTF8.self) else {
                     throw CommandError("\(path): line \(index + 1) is not valid UTF-8")
                 }
-                if text.isEmpty, values.toggle("delete") || values.optionalDuration("expire") != nil
-                {
+                if text.isEmpty, changesKeys {
                     throw CommandError(
                         "\(path): line \(index + 1) is an empty pattern; nothing was changed")
                 }
