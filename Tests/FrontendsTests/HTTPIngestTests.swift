@@ -243,6 +243,28 @@ struct HTTPIngestTests {
         #expect(response.has(503, #""stored":0,"rejected":1"#, #""unconfirmed":2,"#))
     }
 
+    @Test("after a refusal, a request must fit on a majority, beside the other requests")
+    func roomAfterRefusal() {
+        var limit = 256 << 20
+        let fixture = IngestFixture(owners: 3) {
+            $0.limits.maxMemory = limit
+            limit = 16 << 20
+        }
+        #expect(fixture.post("", "{}").status == 200)
+        let test = fixture.nodes[0]
+        // The result is nil for a refusal.
+        func holds(_ size: Int) -> Bool? {
+            try? test.node.mustHoldIngest(size: size, count: 1, reserved: 0, isStream: false)
+        }
+        #expect(holds(11 << 20) == false)
+        let now = test.node.context.now.instant
+        test.node.ingest.lastRefusal = now
+        #expect(holds(11 << 20) == nil)
+        #expect(holds(6 << 20) == true)
+        test.node.context.metrics.http.bufferedBytes = 6 << 20
+        #expect(holds(6 << 20) == nil)
+    }
+
     @Test("a nearly full node stores all of a request without keys or nothing, also if it recurs")
     func nearlyFullNode() {
         let test = TestNode { $0.limits.maxMemory = 16 << 20 }

@@ -33,21 +33,30 @@ extension Node {
     /// - Parameters:
     ///   - size: The bytes of the documents so far, each with the prefix of its key.
     ///   - count: The number of those documents.
+    ///   - reserved: The request's own part of the node's buffered request bodies.
     ///   - isStream: Whether the body may never end. It is held only after a recent refusal.
     /// - Throws: A failure if the documents do not fit.
-    package mutating func mustHoldIngest(size: Int, count: Int, isStream: Bool) throws(Failure)
-        -> Bool
+    package mutating func mustHoldIngest(size: Int, count: Int, reserved: Int, isStream: Bool)
+        throws(Failure) -> Bool
     {
-        let (now, free) = (context.now.instant, replica.freeSpace(context).memory)
-        let capacity = replica.store.maxUsedBytes ?? Int.max
+        let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
         let hasRefused = ingest.lastRefusal.map { now - $0 < .seconds(300) } ?? false
-        guard free < min(capacity / 2, Self.maxHeldSize), !isStream || hasRefused,
-            let topology = context.topology
-        else { return false }
+        var free = replica.freeSpace(context).memory
+        // A store that evicts or spills reports its whole capacity as free.
+        let isShort = hasRefused ? free < capacity : !isStream && free < capacity / 2
+        guard isShort, let topology = context.topology else { return false }
         let replicas = topology.owners(of: Partition(number: 0)).count
-        let room = max(0, free * topology.members.count / max(1, replicas) - ingest.bytes)
+        if hasRefused, replicas == topology.members.count,
+            let limit = SettingsComparison(context)?.majorityMemoryLimit
+        {
+            // All members hold the same data, so smaller ones are full first.
+            free = max(0, min(free, limit / 4 * 3 - replica.store.usedBytes))
+        }
+        guard free < Self.maxHeldSize else { return false }
+        // A quarter is added to all documents for the search index and for uneven placement.
+        let others = max(ingest.bytes, context.metrics.http.bufferedBytes - reserved) / 4 * 5
+        let room = max(0, free * topology.members.count / max(1, replicas) - others)
         guard room < Self.maxHeldSize else { return false }
-        // A quarter is added for the search index and for uneven placement.
         let need = (size + count * Self.documentOverhead) / 4 * 5
         guard need > room else { return true }
         ingest.lastRefusal = now

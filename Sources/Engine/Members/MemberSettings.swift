@@ -70,6 +70,13 @@ struct SettingsComparison {
         return limits[limits.count / 2]
     }
 
+    /// The highest memory limit that a majority of the reporting members reach; `Int.max` for none.
+    var majorityMemoryLimit: Int {
+        var limits: [Int] = others.map { $0.report.settings.maxMemory ?? Int.max }
+        limits.append(own.maxMemory ?? Int.max)
+        return limits.sorted()[(limits.count - 1) / 2]
+    }
+
     /// Describes the settings in which this node is the exception; nil if there are none.
     var problem: String? {
         let problems = [policyProblem, memoryProblem, valueSizeProblem].compactMap(\.self)

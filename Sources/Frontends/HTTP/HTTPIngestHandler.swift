@@ -153,7 +153,8 @@ struct HTTPIngestHandler: HTTPHandler {
         let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
         let size = splitter.heldBytes + count * template.prefix.count
         do throws(Failure) {
-            isHolding = try node.mustHoldIngest(size: size, count: count, isStream: isStream)
+            isHolding = try node.mustHoldIngest(
+                size: size, count: count, reserved: reservedBytes, isStream: isStream)
         } catch {
             throw HTTPProblem.retryLater(error)
         }
