@@ -56,4 +56,22 @@ struct HTTPJobTests {
             #"{"action":"delete","pattern":"a","id":"a/b"}"#,
         ])
     func invalid(body: String) { #expect(call("POST /v1/jobs", body).status == 400) }
+
+    @Test(
+        "db confines a deletion, and its prefix and glob apply to the names in that database",
+        arguments: [#""prefix":"team/""#, #""glob":"team*""#, #""glob":"!other*""#])
+    func database(selection: String) throws {
+        let keys: [Key] = ["team/a", "@db1/team/a", "@db1/other/a", "@db2/team/a"]
+        for key in keys {
+            _ = try node.admin.call(.set(key, value: Array("needle".utf8), .text, .never, nil))
+        }
+        let writer = try node.token(Role.write.rules())
+        let body = #"{"action":"delete","pattern":"needle","id":"j","db":1,\#(selection)}"#
+        #expect(call("POST /v1/jobs", body, token: writer).status == 201)
+        let isDone = (0..<500).contains { _ in
+            call("GET /v1/jobs/j", token: writer).body?.contains(#""state":"completed""#) == true
+        }
+        let exists: [Bool] = try keys.map { try node.text(of: $0) != nil }
+        #expect(isDone && exists == [true, false, true, true])
+    }
 }
