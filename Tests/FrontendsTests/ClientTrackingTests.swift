@@ -127,6 +127,15 @@ struct ClientTrackingTests {
         #expect(cluster.wait(.milliseconds(1200)) == pushAll)
     }
 
+    @Test("BCAST in cluster mode announces a change once, also for another master's key")
+    func broadcastInClusterMode() {
+        let cluster = ThreeNodeCluster(owners: 2) { $0.respMode = .cluster }
+        cluster.send("HELLO 3")
+        #expect(cluster.send("CLIENT TRACKING ON BCAST") == ok)
+        #expect(cluster.change("SET a 1") == push("a"))
+        #expect(cluster.wait(.milliseconds(1200)) == "")
+    }
+
     @Test("BCAST waits for a quorum of reports, but does not count one from another topology")
     func broadcastQuorum() {
         let cluster = ThreeNodeCluster.tracking("BCAST")
