@@ -80,6 +80,15 @@ struct KeyringTests {
         }
     }
 
+    @Test("a keyring with the highest version number rejects a change")
+    func highestVersion() throws {
+        let ring = try Self.ring([Self.a], Self.a, number: 1 << 62)
+        let change = KeyringChange(.add(Self.b), expectedVersion: ring.version)
+        #expect(throws: KeyringChangeError.versionExhausted) {
+            try ring.changed(by: change, unconfirmed: [])
+        }
+    }
+
     @Test("concurrently changed keyrings have distinct, totally ordered versions")
     func order() throws {
         let left = try Self.ring([Self.a, Self.b], Self.a)

@@ -7,6 +7,7 @@ package struct KeyringMetadata: Hashable, Sendable {
     /// Maximum number of keys. A rotation needs two; the third lets an operator start the next
     /// rotation early.
     package static let capacity = 3
+    private static let maxNumber: UInt64 = 1 << 62
 
     /// A totally ordered keyring version. Keyrings with equal versions have equal contents.
     package struct Version: Hashable, Comparable, Sendable {
@@ -35,7 +36,7 @@ package struct KeyringMetadata: Hashable, Sendable {
     /// `number` is at most 2⁶².
     package init?(number: UInt64, keys: [KeyID], primary: KeyID) {
         guard (1...Self.capacity).contains(keys.count), Set(keys).count == keys.count,
-            keys.contains(primary), number <= 1 << 62
+            keys.contains(primary), number <= Self.maxNumber
         else { return nil }
         let tag = keys.reduce(
             FastHash.fold(number ^ 0x9e37_79b9_7f4a_7c15, UInt64(primary.rawValue))
@@ -77,6 +78,8 @@ package struct KeyringChange: Hashable, Sendable {
 package enum KeyringChangeError: Error, Hashable, Sendable {
     case versionMismatch
     case full
+    /// The version number is at its limit, which only a damaged or forged keyring reaches.
+    case versionExhausted
     case noSuchKey(KeyID)
     case isPrimary(KeyID)
     /// The named members have not confirmed the current keyring version.
@@ -97,21 +100,22 @@ extension KeyringMetadata {
         case .add(let key):
             if keys.contains(key) { return self }
             guard keys.count < Self.capacity else { throw .full }
-            return next(keys + [key], primary)
+            return try next(keys + [key], primary)
         case .use(let key):
             guard keys.contains(key) else { throw .noSuchKey(key) }
             if key == primary { return self }
             guard unconfirmed.isEmpty || change.isForced else { throw .unconfirmed(unconfirmed) }
-            return next(keys, key)
+            return try next(keys, key)
         case .remove(let key):
             guard keys.contains(key) else { throw .noSuchKey(key) }
             guard key != primary else { throw .isPrimary(key) }
             guard unconfirmed.isEmpty || change.isForced else { throw .unconfirmed(unconfirmed) }
-            return next(keys.filter { $0 != key }, primary)
+            return try next(keys.filter { $0 != key }, primary)
         }
     }
 
-    private func next(_ keys: [KeyID], _ primary: KeyID) -> KeyringMetadata {
+    private func next(_ keys: [KeyID], _ primary: KeyID) throws(KeyringChangeError) -> Self {
+        guard version.number < Self.maxNumber else { throw .versionExhausted }
         guard let ring = KeyringMetadata(number: version.number + 1, keys: keys, primary: primary)
         else {
             preconditionFailure("invalid keyring: keys \(keys), primary \(primary)")

@@ -286,6 +286,8 @@ extension KeyringSync {
         switch error {
         case .versionMismatch:
             Failure(.conflict, "the keyring was changed concurrently; list it and try again")
+        case .versionExhausted:
+            Failure(.badRequest, "the keyring's version is at its limit, 2^62; nothing was changed")
         case .full:
             Failure(
                 .badRequest,
