@@ -83,6 +83,18 @@ struct TopologyTests {
         #expect(report.moves.allSatisfy { $0.from < 3 && $0.to == 3 && !$0.joint })
     }
 
+    @Test("sums and rates of the largest counts that a node can report saturate")
+    func largestCounts() {
+        var sum = 0
+        for _ in 0..<40_000 { sum.add(reported: ByteReader.maxCount) }
+        #expect(sum == ByteReader.maxCount)
+        var progress = RebalanceProgress()
+        _ = progress.line(for: Self.report(Self.joining(), received: 0), at: .zero)
+        let report = Self.report(Self.joining(), received: sum)
+        let line = progress.line(for: report, at: .nanoseconds(1))
+        #expect(line == "0 of 768 moves done, 8589934592.0 GiB/s")
+    }
+
     @Test("progress has the rate and the time left, or the obstacle")
     func progress() {
         var progress = RebalanceProgress()

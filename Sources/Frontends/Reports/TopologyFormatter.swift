@@ -37,7 +37,11 @@ package struct TopologyFormatter {
     }
 
     /// An estimate of the bytes that have yet to be copied.
-    package var remainingBytes: Int { rows.map(\.incoming).reduce(0, +) * report.partitionBytes }
+    package var remainingBytes: Int {
+        let copies: Int = rows.map(\.incoming).reduce(0, +)
+        let (bytes, overflows) = copies.multipliedReportingOverflow(by: report.partitionBytes)
+        return overflows ? .max : bytes
+    }
 
     package var json: String { json(listsOwners: false) }
 

@@ -79,7 +79,7 @@ struct GrepBench {
                 switch event {
                 case .hit(let hit):
                     result.documents += 1
-                    result.lines += hit.matchingLines
+                    result.lines.add(reported: hit.matchingLines)
                 case .summary(let summary): result.summary = summary
                 }
             }

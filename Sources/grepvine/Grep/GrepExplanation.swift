@@ -23,7 +23,7 @@ struct GrepExplanation {
             switch event {
             case .hit(let hit):
                 documents += 1
-                lines += hit.matchingLines
+                lines.add(reported: hit.matchingLines)
             case .summary(let last): summary = last
             }
         }

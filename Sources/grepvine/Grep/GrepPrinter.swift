@@ -36,8 +36,8 @@ struct GrepPrinter {
         let start = bytes.count
         let isFirst = current == nil
         var document = current ?? DocumentProgress(nextLine: hit.lines.first?.number ?? 1)
-        document.matchingLines += hit.matchingLines
-        document.matches += hit.matches
+        document.matchingLines.add(reported: hit.matchingLines)
+        document.matches.add(reported: hit.matches)
         switch style.format {
         case .lines: printLines(hit, isExplicit, isFirst: isFirst, &document, to: &bytes)
         case .counts: printCount(hit.matchingLines, hit.key, to: &bytes)

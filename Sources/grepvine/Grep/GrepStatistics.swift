@@ -11,8 +11,8 @@ struct GrepStatistics: Hashable, Sendable {
     /// counts as a document.
     mutating func add(_ hit: DocumentHit, isFirst: Bool, printed bytes: Int) {
         if isFirst { documents += 1 }
-        matchingLines += hit.matchingLines
-        matches += hit.matches
+        matchingLines.add(reported: hit.matchingLines)
+        matches.add(reported: hit.matches)
         printed += bytes
     }
 

@@ -36,8 +36,8 @@ final class ImportReport {
 
     /// Counts the result of a batch and prints its rejected lines.
     func add(_ result: IngestResult) {
-        own.applied += result.stored
-        own.rejected += result.rejected
+        own.applied.add(reported: result.stored)
+        own.rejected.add(reported: result.rejected)
         for error in result.errors {
             let index = errors.firstIndex { $0.code == error.code }
             let count = (index.map { errors.remove(at: $0).count } ?? 0) + 1

@@ -82,8 +82,8 @@ final class ImportRun {
 
     private func record(_ done: BatchPipeline.Acknowledgement) {
         position.offset = done.endOffset
-        position.counts.applied += done.result.stored
-        position.counts.rejected += done.result.rejected
+        position.counts.applied.add(reported: done.result.stored)
+        position.counts.rejected.add(reported: done.result.rejected)
         position.counts.lines += done.lines.count
         report.add(done.result)
     }

@@ -23,7 +23,7 @@ struct RebalanceProgress {
         for (member, state) in zip(report.topology.members, report.members) {
             // A count begins again at 0 with a new plan or a restart.
             let previous = counts.updateValue(state.receivedBytes, forKey: member.id)
-            bytes += max(0, state.receivedBytes - (previous ?? state.receivedBytes))
+            bytes.add(reported: max(0, state.receivedBytes - (previous ?? state.receivedBytes)))
         }
         var line = "\(max(0, plan.moveCount - remaining)) of \(plan.moveCount) moves done"
         guard report.obstacles.isEmpty else {
@@ -31,7 +31,8 @@ struct RebalanceProgress {
         }
         guard let start, now > start.at else { return line }
         let seconds = (now - start.at) / .seconds(1)
-        line += ", \(ByteSizeFormat.approximate(Int(Double(bytes) / seconds)))/s"
+        let rate = Int(exactly: (Double(bytes) / seconds).rounded(.down)) ?? Int.max
+        line += ", \(ByteSizeFormat.approximate(rate))/s"
         guard start.remaining > remaining else { return line }
         let left = Int(
             (seconds * Double(remaining) / Double(start.remaining - remaining)).rounded(.up))

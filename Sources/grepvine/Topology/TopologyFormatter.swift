@@ -52,7 +52,7 @@ extension TopologyFormatter {
     }
 
     private static func percent(_ part: Int, of whole: Int) -> String {
-        let tenths = (part * 1000 + whole / 2) / whole
+        let tenths = (part * 1000 + whole / 2) / max(1, whole)
         return "\(tenths / 10).\(tenths % 10)%"
     }
 
