@@ -72,10 +72,19 @@ extension TransactionContext {
         guard elements.count * options.gets.count <= maxLookups else {
             throw CommandFailure(text: "ERR SORT can look up at most \(maxLookups) values with GET")
         }
+        let keyPatterns = patterns.filter { $0.contains(star) }
+        let elementBytes: Int = elements.reduce(0) { $0 + $1.count }
+        var keyBytes = 0
+        for pattern in keyPatterns { keyBytes += elementBytes + pattern.count * elements.count }
+        guard keyBytes <= maxKeyBytes else {
+            throw CommandFailure(
+                text: "ERR SORT would look up \(keyBytes) bytes of keys, the limit is"
+                    + " \(maxKeyBytes)")
+        }
         try transaction.prepare(
-            patterns.filter { $0.contains(star) }.flatMap { pattern in
+            keyPatterns.flatMap { pattern in
                 elements.map { Key(substitute(of: pattern, for: $0).key) }
-            }.filter { Key.isValid($0.bytes) })
+            })
         if options.by?.contains(star) ?? true {
             elements = try order(elements, options, &transaction)
         } else if options.isReversed {
@@ -111,6 +120,8 @@ extension TransactionContext {
 
     /// The limit on the number of elements times the number of GET patterns.
     private static let maxLookups = 1 << 23
+    /// The maximum total length of the keys that the patterns produce, which are all in memory.
+    private static let maxKeyBytes = 256 << 20
 
     private static let star = UInt8(ascii: "*")
 

@@ -280,8 +280,9 @@ package struct TransactionContext: Sendable {
     }
 
     /// Declares keys that the command will use, so that the missing ones are fetched together.
+    /// An invalid key cannot be sent to a peer; `stored` rejects it when the command uses it.
     mutating func prepare(_ keys: some Sequence<Key>) throws(CommandFailure) {
-        let missing = keys.filter { values[$0] == nil }
+        let missing = keys.filter { values[$0] == nil && Key.isValid($0.bytes) }
         guard !missing.isEmpty else { return }
         missingInput = .keys(missing)
         throw CommandFailure(text: "")
