@@ -15,12 +15,16 @@ final class AccessTests {
 
     deinit { directory.remove() }
 
-    private func start(_ count: Int) async throws {
+    private func start(_ count: Int, evicts: Bool = false) async throws {
         try directory.create()
         for number in 1...count {
             let node = try SingleNodeFixture {
                 $0.tls = .node(directory: directory.path)
                 $0.node.name = "n\(number)"
+                if evicts {
+                    $0.node.limits.maxMemory = 64 << 20
+                    $0.node.limits.eviction = .s3fifo
+                }
                 guard count > 1 else { return }
                 $0.node.expectedNodes = count
                 $0.node.seeds = [seeds.first ?? Address(host: "127.0.0.1", port: 1)]
@@ -81,6 +85,19 @@ final class AccessTests {
         #expect(own.code == .success && own.output == #"{"id":"team/a"}\#n"#)
         let all = await run("export \(reader)")
         #expect(all.code == .failure && all.output == "")
+    }
+
+    @Test("an import needs statistics only if the cluster may evict", arguments: [false, true])
+    func importWithoutStatistics(evicts: Bool) async throws {
+        try await start(1, evicts: evicts)
+        let files = try ImportDirectory()
+        defer { withExtendedLifetime(files) {} }
+        let path = try files.write("{}\n".utf8)
+        let token = await run("token create --role write --prefix team/").output.trimmed
+        let result = await run("import \(path) --prefix team/ --token \(token)")
+        let expected: ExitCode = evicts ? .partial : .success
+        #expect(result.code == expected, "\(result.errors)")
+        #expect(result.errors.contains("cannot tell") == evicts)
     }
 
     @Test("the Swift client works with a password and a token, also after a node has stopped")

@@ -1,3 +1,4 @@
+import GrepvineDistCore
 import GrepvineServer
 import Testing
 
@@ -5,6 +6,21 @@ import Testing
 
 @Suite("Bulk writes into a node that evicts", .timeLimit(.minutes(5)))
 struct EvictionCheckTests {
+    @Test("a missing or reset counter is a problem, unless its member was down throughout")
+    func missingCounter() {
+        let id = NodeID(high: 1, low: 1)
+        let read = EvictionCheck.Sample(counts: [id: 0], bootEpochs: [id: 1])
+        let restarted = EvictionCheck.Sample(counts: [id: 0], bootEpochs: [id: 2])
+        let silent = EvictionCheck.Sample(failures: [id: "no reply"])
+        let dead = EvictionCheck.Sample(failures: [id: "no reply"], down: [id])
+        #expect(read.problem(since: read) == nil)
+        #expect(dead.problem(since: dead) == nil)
+        #expect(silent.problem(since: silent) != nil)
+        for after in [restarted, silent, dead, EvictionCheck.Sample()] {
+            #expect(after.problem(since: read) != nil, "\(after)")
+        }
+    }
+
     @Test("load, import and restore succeed only if nothing is evicted", arguments: [1, 400])
     func exitCode(count: Int) async throws {
         let (files, copies) = (try ImportDirectory(), try ImportDirectory())

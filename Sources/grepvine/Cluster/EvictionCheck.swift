@@ -3,10 +3,37 @@ import GrepvineDistCore
 
 /// Detects evictions during a bulk write by comparing the members' counters before and after it.
 struct EvictionCheck: Sendable {
-    private struct Sample: Sendable {
+    struct Sample: Sendable {
+        /// False if the policy is known to be `noeviction`. The other fields are then empty.
+        var mayEvict = true
         var counts: [NodeID: Int] = [:]
-        /// Why the counter of a member that may evict is missing.
-        var failure: Failure?
+        var topologyFailure: String?
+        /// Why a member's counter is missing.
+        var failures: [NodeID: String] = [:]
+        var bootEpochs: [NodeID: UInt64] = [:]
+        /// The members that the cluster does not reach either.
+        var down: Set<NodeID> = []
+
+        /// Describes the evictions since `before`, or why they are unknown; nil if there were none.
+        func problem(since before: Sample) -> String? {
+            guard mayEvict else { return nil }
+            // A restart resets a counter, so a lower one also shows evictions.
+            for (id, count) in counts where count > 0 && count != before.counts[id] {
+                return "the cluster evicted keys meanwhile, so some of those written may be gone;"
+                    + " give the nodes more memory (max-memory)"
+            }
+            let unknown = "cannot tell whether the cluster evicted keys meanwhile"
+            if let topologyFailure { return "\(unknown): \(topologyFailure)" }
+            // A member that was down throughout has received no writes.
+            for (id, cause) in failures where !down.contains(id) || before.counts[id] != nil {
+                return "\(unknown): \(cause)"
+            }
+            for id in before.counts.keys
+            where counts[id] == nil || bootEpochs[id] != before.bootEpochs[id] {
+                return "\(unknown): a member has restarted or left"
+            }
+            return nil
+        }
     }
 
     private let client: Client
@@ -14,24 +41,13 @@ struct EvictionCheck: Sendable {
     private let before: Sample
 
     init(_ client: Client, _ console: Console) async {
-        before = await Self.sample(client)
+        before = await Self.sample(client, after: nil)
         (self.client, self.console) = (client, console)
     }
 
-    /// Describes the evictions since the check began; nil if none is known. Prints a warning if a
-    /// counter cannot be read.
+    /// Returns why keys that were written since the check began may be gone; nil if none is.
     func problem() async -> String? {
-        let after = await Self.sample(client)
-        // A restart resets a counter, so a lower one also shows evictions.
-        for (id, count) in after.counts where count > 0 && count != before.counts[id] {
-            return "the cluster evicted keys meanwhile, so some of those written may be gone;"
-                + " give the nodes more memory (max-memory)"
-        }
-        if let failure = after.failure {
-            console.printMessage(
-                "grepvine: warning: cannot tell whether keys were evicted: \(failure.cause)")
-        }
-        return nil
+        await Self.sample(client, after: before).problem(since: before)
     }
 
     /// Reports evictions after a command that has otherwise succeeded, and returns its exit code.
@@ -41,24 +57,32 @@ struct EvictionCheck: Sendable {
         return .partial
     }
 
-    private static func sample(_ client: Client) async -> Sample {
+    private static func sample(_ client: Client, after earlier: Sample?) async -> Sample {
         var result = Sample()
         let topology: Topology
         do throws(Failure) {
             topology = try await client.topology()
         } catch {
-            result.failure = error
+            guard earlier?.mayEvict != false else { return Sample(mayEvict: false) }
+            result.topologyFailure = error.cause
             return result
         }
-        guard topology.settings.values["eviction"] != "noeviction" else { return result }
+        if topology.settings.values["eviction"] == "noeviction", earlier?.counts.isEmpty != false {
+            return Sample(mayEvict: false)
+        }
         for member in topology.members {
             // A single node may advertise a loopback address.
             let address: Address? = topology.members.count == 1 ? nil : member.address
             do throws(Failure) {
                 result.counts[member.id] = try await client.health(of: address).evictions
             } catch {
-                result.failure = error
+                result.failures[member.id] = "\(member.name): \(error.cause)"
             }
+        }
+        // Without this list, no member is excused as down.
+        for status in (try? await client.members()) ?? [] {
+            result.bootEpochs[status.id] = status.bootEpoch
+            if status.liveness != .alive { result.down.insert(status.id) }
         }
         return result
     }
