@@ -155,6 +155,24 @@ struct ImportExportTests {
         #expect(directory.read("out") == "{\"n\":1}\n")
     }
 
+    @Test("an import that fills the node counts the documents of its failed batches")
+    func fullNode() async throws {
+        let small = try SingleNodeFixture { $0.node.limits.maxMemory = 16 << 20 }
+        let text = String(repeating: "v", count: 20_000)
+        let path = try lines(900) { _ in #"{"text":"\#(text)"}"# }
+        let run = await small.run("import", path, "--retry-for", "0s")
+        #expect(run.code == .failure, "\(run.errors)")
+        #expect(!run.errors.contains("nothing was written"))
+        let notes: [Substring] = run.errors.split(separator: "\n")
+        let found = notes.first { $0.hasPrefix("grepvine: this run stored") }
+        let note = try #require(found)
+        let counts: [Int] = note.split(separator: " ").compactMap { Int($0) }
+        let keys: [Substring] = await small.run("keys").output.split(separator: "\n")
+        let (least, most) = (counts[0], counts.reduce(0, +))
+        #expect(least > 0)
+        #expect((least...most).contains(keys.count), "\(keys.count) keys; \(note)")
+    }
+
     @Test("an importer continues after the checkpoint, and waits for a part that another holds")
     func sharing() async throws {
         let path = try lines(400) { #"{"id":\#(1000 + $0)}"# }

@@ -24,9 +24,6 @@ package struct IngestBatch: Hashable, Sendable {
     /// The keys that the caller may write; nil for all keys. The front end sets it. It is not part
     /// of the encoding, so a client can neither set nor remove it.
     package var scope: KeyScope?
-    /// Whether a batch that fails after it was accepted is answered with its counts and
-    /// `IngestResult.failure`. It is not part of the encoding either.
-    package var acceptsPartialResult = false
 
     package init(
         prefix: [UInt8], keys: Keys, expiration: Expiration = .never,

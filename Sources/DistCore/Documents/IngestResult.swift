@@ -8,7 +8,6 @@ package struct IngestResult: Hashable, Sendable {
     package var stored: Int
     package var rejected: Int
     /// The number of further documents that may be stored, and the failure that ended the batch.
-    /// They are not part of the encoding; see `IngestBatch.acceptsPartialResult`.
     package var unconfirmed = 0
     package var failure: Failure?
     /// The errors with the lowest line numbers, in ascending order.

@@ -147,14 +147,8 @@ extension Node {
         }
         context.metrics.ingest.failedBatches += 1
         if failure.code == .overloaded { ingest.lastRefusal = context.now.instant }
-        if run.batch.acceptsPartialResult {
-            result.unconfirmed = run.next - result.stored - result.rejected
-            result.failure = failure
-            return context.reply(.ingested(result), to: run.request)
-        }
-        let outcome: Failure.Outcome = run.next == 0 ? .notApplied : .partial
-        context.reply(
-            .failure(Failure(failure.code, cause: failure.cause, outcome: outcome)),
-            to: run.request)
+        result.unconfirmed = run.next - result.stored - result.rejected
+        result.failure = failure
+        context.reply(.ingested(result), to: run.request)
     }
 }

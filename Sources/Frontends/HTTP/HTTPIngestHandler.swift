@@ -30,7 +30,6 @@ struct HTTPIngestHandler: HTTPHandler {
         template = try IngestBatch(parametersOf: call)
         idempotent = try IdempotentIngest(call, template)
         template.scope = call.caller.ingestScope
-        template.acceptsPartialResult = true
         if case .generated = template.keys { isHolding = idempotent == nil }
     }
 

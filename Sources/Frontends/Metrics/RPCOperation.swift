@@ -96,6 +96,9 @@ struct RPCRequestTimers {
     mutating func stop(_ number: UInt64, _ response: Response, in answered: inout AnsweredRequests)
     {
         if case .failure(let failure) = response { answered.addError(failure.code.rawValue) }
+        if case .ingested(let result) = response, let failure = result.failure {
+            answered.addError(failure.code.rawValue)
+        }
         let index = Int(number % Self.slotCount)
         let timer =
             !slots.isEmpty && slots[index]?.number == number

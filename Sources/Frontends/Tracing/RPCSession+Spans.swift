@@ -53,6 +53,7 @@ extension Response {
     var errorType: String? {
         switch self {
         case .failure(let failure): failure.code.rawValue
+        case .ingested(let result): result.failure?.code.rawValue
         case .atomic(.error(let text), _):
             ErrorReply.code(ofPrefix: String(text.prefix(16).prefix { $0 != " " }))
         default: nil

@@ -19,6 +19,7 @@ final class BatchSender: @unchecked Sendable {
     private var turn = 0
     private var currentWindow = 1
     private var avoidedUntil: [Address: Instant] = [:]
+    private var currentTotals = IngestResult()
 
     /// - Parameter template: A batch without documents, which has the options of the import.
     init(client: Client, nodes: [Address], template: IngestBatch, retries: RetryPolicy) {
@@ -28,6 +29,16 @@ final class BatchSender: @unchecked Sendable {
     /// The number of batches to have in flight. It grows to two for each node while replies are
     /// prompt, and is halved by a slow one, so that they do not all time out in a queue.
     var window: Int { lock.withLock { currentWindow } }
+
+    /// The stored and unconfirmed documents of all requests that have ended, also in a failure.
+    var totals: IngestResult { lock.withLock { currentTotals } }
+
+    private func addToTotals(stored: Int, of attempted: Int) {
+        lock.withLock {
+            currentTotals.stored += stored
+            currentTotals.unconfirmed += attempted - stored
+        }
+    }
 
     /// Stores a batch. After a failure, some of its lines may be stored.
     func send(_ batch: ImportBatch) async throws(Failure) -> IngestResult {
@@ -46,12 +57,23 @@ final class BatchSender: @unchecked Sendable {
         batch.documents = documents
         var timeout = client.configuration.timeout
         let maxTimeout = timeout * 8
+        // Every attempt writes the same keys in the same order, so their counts do not add up.
+        var (stored, attempted) = (0, 0)
+        defer { addToTotals(stored: stored, of: attempted) }
         return try await retries.run { () throws(Failure) in
             let (node, start) = (nextNode(), SystemClock.instant())
             defer { adjustWindow(latency: SystemClock.instant() - start) }
+            var hasCounts = false
             do throws(Failure) {
-                return try await client.ingest(batch, at: node, timeout: timeout)
+                let result = try await client.ingest(batch, at: node, timeout: timeout)
+                hasCounts = true
+                stored = max(stored, result.stored)
+                attempted = max(attempted, result.stored + result.unconfirmed)
+                if let failure = result.failure { throw failure }
+                attempted = stored
+                return result
             } catch {
+                if !hasCounts, !error.isDefinite { attempted = documents.count }
                 if error.code == .timedOut { timeout = min(timeout * 2, maxTimeout) }
                 let end = SystemClock.instant() + Self.avoidance
                 if let node { lock.withLock { avoidedUntil[node] = end } }
@@ -91,7 +113,10 @@ final class BatchSender: @unchecked Sendable {
             value.expiry = SystemClock.now().wall + lifetime
         }
         let writer = RestoreWriter(client: client, level: template.consistency)
+        var stored = 0
+        defer { addToTotals(stored: stored, of: 1) }
         let failure = try await writer.rejection(writing: value, to: Key(key), retries)
+        if failure == nil { stored = 1 }
         return failure.map { rejection($0.code.rawValue, $0.cause) } ?? IngestResult(stored: 1)
     }
 }

@@ -66,10 +66,24 @@ private struct Importer {
             console: invocation.console)
         let run = ImportRun(options, sender: sender, report: report)
         let evictions = await EvictionCheck(client, invocation.console)
-        guard let file, try input.read(0..<min(2, size)) != ImportInput.gzipMagic else {
-            return try await stream(run, retries, evictions)
+        let jobs = JobCalls(client: client, retries: retries)
+        do {
+            guard let file, try input.read(0..<min(2, size)) != ImportInput.gzipMagic else {
+                return try await stream(run, retries, evictions)
+            }
+            return try await share(file, run, jobs, evictions)
+        } catch {
+            let totals = sender.totals
+            let more = ", and up to \(BenchReport.grouped(totals.unconfirmed)) more may be stored"
+            report.note(
+                "this run stored \(BenchReport.grouped(totals.stored)) documents"
+                    + (totals.unconfirmed > 0 ? more : ""))
+            // The outcome of the last request may be that nothing was written.
+            if let failure = error as? Failure, totals.stored + totals.unconfirmed > 0 {
+                throw failure.with(.partial)
+            }
+            throw error
         }
-        return try await share(file, run, JobCalls(client: client, retries: retries), evictions)
     }
 
     private func hash(size: Int) throws(CommandError) -> ImportFile {

@@ -28,6 +28,16 @@ struct MessageRoundTripTests {
         #expect(try request.encoded().withUnsafeBytes { try Request(decoding: $0) } == request)
     }
 
+    @Test("a failed batch of documents keeps its counts")
+    func failedIngest() throws {
+        var result = IngestResult(stored: 2)
+        result.unconfirmed = 3
+        result.failure = Failure(.overloaded, "the node is full")
+        let response = Response.ingested(result)
+        let decoded = try response.encoded().withUnsafeBytes { try Response(decoding: $0) }
+        #expect(decoded == response)
+    }
+
     @Test("every response round-trips", arguments: MessageCorpus.responses.indices)
     func response(_ index: Int) throws {
         let response = MessageCorpus.responses[index]

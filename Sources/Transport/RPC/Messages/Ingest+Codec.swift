@@ -27,7 +27,7 @@ extension MsgpackWriter {
     }
 
     mutating func write(_ result: IngestResult) {
-        writeArray(count: 3)
+        writeArray(count: result.failure == nil ? 3 : 5)
         write(count: result.stored)
         write(count: result.rejected)
         writeArray(count: result.errors.count)
@@ -37,6 +37,9 @@ extension MsgpackWriter {
             write(error.code)
             write(error.reason)
         }
+        guard let failure = result.failure else { return }
+        write(count: result.unconfirmed)
+        write(failure)
     }
 }
 
@@ -69,8 +72,9 @@ extension MsgpackReader {
     }
 
     mutating func readIngestResult() throws(MsgpackError) -> IngestResult {
-        try enterArray(3)
-        return IngestResult(
+        let count = try readArrayCount()
+        guard count == 3 || count == 5 else { throw .invalid("an array of 3 or 5 elements") }
+        var result = IngestResult(
             stored: try readCount(), rejected: try readCount(),
             errors: try readList { (reader) throws(MsgpackError) in
                 try reader.enterArray(3)
@@ -78,5 +82,9 @@ extension MsgpackReader {
                     line: try reader.readCount(), code: try reader.readString(),
                     reason: try reader.readString())
             })
+        guard count == 5 else { return result }
+        result.unconfirmed = try readCount()
+        result.failure = try readFailure()
+        return result
     }
 }
