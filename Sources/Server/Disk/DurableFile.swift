@@ -34,12 +34,15 @@ enum DurableFile {
         }
         defer { closedir(entries) }
         var names: [String] = []
+        errno = 0
         while let entry = readdir(entries) {
             let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
                 String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
             }
             if name != ".", name != ".." { names.append(name) }
+            errno = 0
         }
+        guard errno == 0 else { throw DataDirectoryError.system("read", directory) }
         return names
     }
 

@@ -27,6 +27,24 @@ enum FileReader {
         return readAll(file, limit: limit)
     }
 
+    /// Returns the names in a directory in bytewise order, without `.` and `..`.
+    static func names(in path: [UInt8]) throws(ReadError) -> [[UInt8]] {
+        guard let directory = path.withPath({ opendir($0) }) else {
+            throw ReadError(reason: systemError)
+        }
+        defer { closedir(directory) }
+        var names: [[UInt8]] = []
+        // Only `errno` distinguishes a failure from the end of the directory.
+        errno = 0
+        while let entry = readdir(directory) {
+            let name = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
+            if name != [46], name != [46, 46] { names.append(name) }
+            errno = 0
+        }
+        guard errno == 0 else { throw ReadError(reason: systemError) }
+        return names.sorted { $0.lexicographicallyPrecedes($1) }
+    }
+
     static func readAll(_ file: Int32, limit: Int) -> Result<[UInt8], ReadError> {
         var fileInfo = stat()
         fstat(file, &fileInfo)

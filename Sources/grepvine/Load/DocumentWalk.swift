@@ -81,17 +81,12 @@ struct DocumentWalk: Sendable {
     }
 
     private mutating func names(in path: [UInt8]) -> [[UInt8]] {
-        guard let directory = path.withPath({ opendir($0) }) else {
-            failed.append(RejectedPath(path: path, reason: systemError))
+        do {
+            return try FileReader.names(in: path)
+        } catch {
+            failed.append(RejectedPath(path: path, reason: error.reason))
             return []
         }
-        defer { closedir(directory) }
-        var names: [[UInt8]] = []
-        while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
-            if name != Array(".".utf8), name != Array("..".utf8) { names.append(name) }
-        }
-        return names.sorted { $0.lexicographicallyPrecedes($1) }
     }
 
     private static func fileInfo(of entry: PendingPath) -> Result<stat, FileReader.ReadError> {

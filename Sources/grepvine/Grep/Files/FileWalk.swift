@@ -62,18 +62,13 @@ struct FileWalk {
 
     private mutating func pushChildren(_ parent: PendingPath) {
         if let maxDepth = selection.maxDepth, parent.depth >= maxDepth { return }
-        let name = parent.path.isEmpty ? [46] : parent.path
-        guard let directory = name.withPath({ opendir($0) }) else {
-            failures.append((parent.path, systemError))
-            return
-        }
-        defer { closedir(directory) }
         var names: [[UInt8]] = []
-        while let entry = readdir(directory) {
-            let name = withUnsafeBytes(of: &entry.pointee.d_name) { Array($0.prefix { $0 != 0 }) }
-            if name != [46], name != [46, 46] { names.append(name) }
+        do {
+            names = try FileReader.names(in: parent.path.isEmpty ? [46] : parent.path)
+        } catch {
+            failures.append((parent.path, error.reason))
         }
-        names.sort { $1.lexicographicallyPrecedes($0) }
+        names.reverse()
         pending += names.map { name in
             PendingPath(
                 path: Self.join(parent.path, name), depth: parent.depth + 1,
