@@ -30,6 +30,8 @@ struct GrepBench {
         /// The time that the slowest node spent searching, without coordination and transfer.
         var search = LatencyHistogram(.fine)
         var summary = GrepSummary()
+        /// Whether every run searched all partitions.
+        var isComplete = true
     }
 
     func run() async throws -> ExitCode {
@@ -53,7 +55,7 @@ struct GrepBench {
                 query.limit = 100
                 return (all, try await measure(query, client))
             }
-            isComplete = isComplete && all.summary.isComplete
+            isComplete = isComplete && all.isComplete && first.isComplete
             rows.append([
                 pattern, BenchReport.grouped(all.lines), BenchReport.grouped(all.documents),
                 BenchReport.grouped(Int(clamping: all.summary.bytesSearched)),
@@ -63,7 +65,9 @@ struct GrepBench {
             ])
         }
         console.output.write(TextTable.text(rows, leftAligned: 1))
-        return isComplete ? .success : .partial
+        if isComplete { return .success }
+        console.printMessage("grepvine: incomplete: some runs did not search all partitions")
+        return .partial
     }
 
     private func measure(_ query: GrepQuery, _ client: Client) async throws -> QueryMeasurements {
@@ -86,6 +90,7 @@ struct GrepBench {
             result.latency.record(CurrentProcess.monotonicNanoseconds - start)
             result.search.record(
                 Int64(clamping: result.summary.nodeStats.map(\.stats.nanoseconds).max() ?? 0))
+            if !result.summary.isComplete { result.isComplete = false }
             runs += 1
         }
         return result
