@@ -33,8 +33,13 @@ extension Command {
         if await DevCluster.waitUntilReady(servers, before: shutdown) {
             invocation.console.output.write(DevCluster.banner(servers))
             _ = invocation.console.output.flush()
+        } else if !shutdown.isSet {
+            invocation.console.printMessage(
+                "grepvine: warning: the cluster is not healthy yet; see `grepvine status`")
+            _ = invocation.console.errors.flush()
         }
         for thread in threads { thread.join() }
+        try PerCoreNodes.throwFirstFailure(of: servers)
         return .success
     }
 }

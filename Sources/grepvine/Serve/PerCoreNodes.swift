@@ -96,6 +96,11 @@ enum PerCoreNodes {
         servers[0].loop()
         for other in servers { other.stop() }
         for thread in others { thread.join() }
+        try throwFirstFailure(of: servers)
+    }
+
+    /// Throws if one of the servers, which have all stopped, did so because of a failure.
+    static func throwFirstFailure(of servers: [Server]) throws(CommandError) {
         for server in servers {
             guard let failure = server.failure else { continue }
             throw CommandError(failure, server.isFailureTemporary ? .temporaryFailure : .failure)
