@@ -140,9 +140,19 @@ extension Invocation {
     fileprivate func start(_ change: TopologyChange) async throws -> ExitCode {
         try await watchTopology { watcher in
             _ = try await watcher.fetch()
-            _ = try await watcher.submit(change)
+            let started = try await watcher.submit(change)
             let waits = values.toggle("wait")
-            return try await finish(&watcher) { report, _ in !waits || report.topology.plan == nil }
+            return try await finish(&watcher) { report, _ in
+                if case .join = change {
+                    for member in started.members where member.state == .joining {
+                        if let now = report.topology.member(member.id), now.state != .leaving {
+                            continue
+                        }
+                        throw CommandError("the join of \(member.name) was aborted", .negative)
+                    }
+                }
+                return !waits || report.topology.plan == nil
+            }
         }
     }
 }
