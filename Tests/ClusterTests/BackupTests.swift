@@ -1,4 +1,5 @@
 import Foundation
+import Glibc
 import GrepvineTransport
 import Testing
 
@@ -84,6 +85,44 @@ extension ClusterTests {
                 try #require(restored.code == 0, "\(restored.output)")
                 try Self.check(redis)
             }
+        }
+
+        @Test("a backup has the keys that one replica lacks, although the default level is ONE")
+        func laggingReplica() async throws {
+            let arguments = ["--read-consistency", "one", "--repair-bandwidth", "64k"]
+            try await ProcessCluster.run(arguments: arguments, starting: false) { cluster in
+                for index in 0..<3 {
+                    cluster.plans[index].arguments += [
+                        "--data", cluster.directory.path + "/\(index)",
+                    ]
+                    try cluster.start(index)
+                }
+                try await cluster.waitReady()
+                let synced = try await Self.tool(
+                    cluster, "await-sync", "--server", "\(cluster.plans[0].address)")
+                try #require(synced.code == 0, "\(synced.output)")
+                try await Self.stop(cluster.process(2))
+                let redis = try cluster.redis(0)
+                let value = String(repeating: "v", count: 5_000)
+                for number in 0..<800 {
+                    try #require(try redis.call("SET", "key:\(number)", value) == .ok)
+                }
+                // The restart discards the hints, which leaves only the throttled repair.
+                for index in 0..<2 { try await Self.stop(cluster.process(index)) }
+                for index in 0..<3 { try cluster.start(index) }
+                try await cluster.waitReady()
+                let directory = cluster.directory.path + "/backup"
+                let created = try await Self.tool(cluster, "backup", "create", directory)
+                #expect(
+                    created.code == 0 && created.output.contains("800 keys"), "\(created.output)")
+                let verified = try await Self.tool(cluster, "backup", "verify", directory)
+                #expect(verified.output.contains("all 800 keys are valid"), "\(verified.output)")
+            }
+        }
+
+        private static func stop(_ process: ServerProcess) async throws {
+            process.signal(SIGTERM)
+            try await eventually("the node has stopped") { process.exitCode != nil }
         }
 
         /// Changes a byte of the record that contains `text`, so that the node skips it.
