@@ -39,4 +39,4 @@ done
 [ ${#failed[@]} -gt 0 ] || exit 0
 sed -s -n '/^failed tests:$/,$p' "$logs"/* >&2
 printf 'tests of %s failed\n' "${failed[@]}" >&2
-exit 1exit 1; }
+exit 1

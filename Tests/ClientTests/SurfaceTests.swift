@@ -65,7 +65,7 @@ struct SurfaceTests {
 
     /// Uses `popen`, because Foundation's `Process` (Swift 6.3.1) has crashed the test process.
     private func runCompiler(on file: URL, _ options: [String]) throws -> String {
-        let arguments =process.arguments =
+        let arguments =
             [
                 "swiftc", "-swift-version", "6", "-warnings-as-errors",
                 "-enable-upcoming-feature", "MemberImportVisibility",
@@ -77,7 +77,6 @@ struct SurfaceTests {
         let output = FileHandle(fileDescriptor: fileno(pipe)).readDataToEndOfFile()
         let status = pclose(pipe)
         return status == 0 ? "" : "status \(status): \(String(decoding: output, as: UTF8.self))"
-\(text)"
     }
 
     private func write(_ text: String, _ name: String) throws -> URL {

@@ -66,7 +66,7 @@ extension ReadPath {
         case .written:
             context.metrics.readRepairs += 1
             result = .held
-        case .conflict(let newer, _): result = .superseded(newer): .superseded(newer)
+        case .conflict(let newer, _): result = .superseded(newer)
         case .failed(let quorumFailure) where quorumFailure.code == .conflict: result = .promised
         case .failed:
             result = .failed
