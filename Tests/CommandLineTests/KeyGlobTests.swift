@@ -42,6 +42,17 @@ struct KeyGlobTests {
         #expect(await node.run("keys", "--prefix", "s:*").errors.contains("not a wildcard"))
     }
 
+    @Test("names that only resemble the prefix of a database belong to database 0")
+    func namesWithAtSign() async throws {
+        let node = try SingleNodeFixture()
+        for key in ["@ann", "@db01/a", "@db16/a", "@db2/a"] {
+            #expect(await node.run("set", RawArgument(key), "v").code == .success)
+        }
+        #expect(await node.run("keys", "-g", "*").output == "@ann\n@db01/a\n@db16/a\n")
+        #expect(await node.run("del", "--prefix", "@", "--yes").output == "3\n")
+        #expect(await node.run("keys").output == "@db2/a\n")
+    }
+
     @Test("a restore with the selection of a deletion undoes it")
     func deleteAndRestore() async throws {
         let node = try SingleNodeFixture()

@@ -38,12 +38,5 @@ package enum DatabaseKeyPrefix {
     }
 
     /// Returns the number of the database that a key belongs to.
-    package static func number(of key: [UInt8]) -> Int {
-        guard key.starts(with: marker) else { return 0 }
-        let digits = key.dropFirst(marker.count).prefix { (48...57).contains($0) }
-        guard (1...2).contains(digits.count),
-            key.dropFirst(marker.count + digits.count).first == UInt8(ascii: "/")
-        else { return 0 }
-        return digits.reduce(0) { $0 * 10 + Int($1 - 48) }
-    }
+    package static func number(of key: [UInt8]) -> Int { unsafe split(key.span.bytes).database }
 }

@@ -18,7 +18,10 @@ package struct KeySelector: Sendable {
             globs.append((pattern: bytes[(excludes ? 1 : 0)...], excludes: excludes))
         }
         let needsMatch = globs.contains { !$0.excludes }
-        let implied: Int? = needsMatch ? DatabaseKeyPrefix.number(of: query.keyPrefix) : nil
+        // The prefixes `@` and `@d` are meant for names, although all other databases begin so.
+        let isNamePrefix = query.keyPrefix == Array("@".utf8) || query.keyPrefix == Array("@d".utf8)
+        let implied: Int? =
+            needsMatch || isNamePrefix ? DatabaseKeyPrefix.number(of: query.keyPrefix) : nil
         prefix = query.keyPrefix
         database = query.database ?? implied
         self.globs = globs
