@@ -65,6 +65,18 @@ struct KeyCommandTests {
         #expect(await node.run("keys", "--prefix", "c").code == .negative)
     }
 
+    @Test("del without --yes shows the first keys and counts the collections")
+    func preview() async throws {
+        let node = try SingleNodeFixture()
+        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+            _ = try await client.set("h", Array("f\tv\n".utf8), contentType: .hash)
+        }
+        #expect(await node.run("set", "a", "").code == .success)
+        let run = await node.run("del", "-g", "*")
+        #expect(run.errors.contains("2 documents match, including 1 whole collection"))
+        #expect(run.errors.contains("\n  h (collection)\n  a\n"))
+    }
+
     @Test("lock runs a command under an exclusive lease and returns its exit code")
     func lock() async throws {
         let node = try SingleNodeFixture()

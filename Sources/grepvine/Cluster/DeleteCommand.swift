@@ -36,9 +36,7 @@ extension Command {
             return try deletion.report(to: invocation.console)
         }
         var pages = try KeyPager(values, fromAllOwners: true)
-        guard values.toggle("yes") else {
-            return try await invocation.dryRun(&pages)
-        }
+        guard values.toggle("yes") else { return try await invocation.dryRun() }
         let remaining = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
         try await invocation.cluster.use { client in
             try await deletion.run(&pages, client)
@@ -57,21 +55,17 @@ extension Command {
 }
 
 extension Invocation {
-    /// Reports how many keys would be deleted, without deleting them.
-    fileprivate func dryRun(_ pages: inout KeyPager) async throws -> ExitCode {
-        var pages = pages
-        let count = try await cluster.use { client in
-            var count = 0
-            while !pages.isFinished { count += try await pages.next(client).count }
-            return count
+    /// Reports which keys would be deleted, without deleting them.
+    fileprivate func dryRun() async throws -> ExitCode {
+        let preview = try await cluster.use { client in
+            try await ChangePreview(selection: values, client)
         }
-        if let problem = pages.outcome(found: true).messages.first {
-            throw CommandError("\(problem); nothing was deleted", .partial)
-        }
+        let count = preview.count
         guard count > 0 else {
             console.output.write("0\n")
             return .negative
         }
+        console.printMessage("\(preview.summary):\n\(preview.keyLines.dropLast())")
         let keys = count == 1 ? "key" : "keys"
         throw CommandError(
             "\(BenchReport.grouped(count)) \(keys) would be deleted; nothing was deleted;"

@@ -18,10 +18,11 @@ extension KeyPager {
     /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
     init(
         _ values: ResolvedSettings, fromAllOwners: Bool = false,
-        consistency: GrepQuery.Consistency = .one
+        consistency: GrepQuery.Consistency = .one, contentType: ContentType? = nil
     ) throws(CommandError) {
         var query = GrepQuery.listingKeys()
         query.consistency = consistency
+        query.filter.contentType = contentType
         query.options.searchesAllOwners = fromAllOwners
         try query.selectKeys(values)
         self.init(query)

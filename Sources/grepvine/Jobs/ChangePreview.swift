@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The documents that a job would delete or expire: their number and the first keys.
+/// The documents that a command would delete or expire: their number and the first keys.
 struct ChangePreview {
     private struct Matches {
         var count = 0
@@ -23,6 +23,13 @@ struct ChangePreview {
             narrowed.query.filter.contentType = .anyCollection
             collections = try await Self.search(narrowed, client)
         }
+        (self.all, self.collections) = (all, collections)
+    }
+
+    /// Previews the deletion of the keys that `--db`, `--prefix` and `--glob` select.
+    init(selection values: ResolvedSettings, _ client: Client) async throws {
+        let all = try await Self.list(values, of: nil, client)
+        let collections = try await Self.list(values, of: ContentType.anyCollection, client)
         (self.all, self.collections) = (all, collections)
     }
 
@@ -51,6 +58,22 @@ struct ChangePreview {
             json.member("matched", count)
             json.member("collections", collections.count)
         }
+    }
+
+    private static func list(
+        _ values: ResolvedSettings, of type: ContentType?, _ client: Client
+    ) async throws -> Matches {
+        var pages = try KeyPager(values, fromAllOwners: true, contentType: type)
+        var matches = Matches()
+        while !pages.isFinished {
+            let keys = try await pages.next(client)
+            matches.count += keys.count
+            if matches.keys.isEmpty { matches.keys = Array(keys.prefix(maxKeys)) }
+        }
+        if let problem = pages.outcome(found: true).messages.first {
+            throw CommandError("\(problem); nothing was deleted", .partial)
+        }
+        return matches
     }
 
     private static func search(_ work: GrepJob, _ client: Client) async throws -> Matches {
