@@ -53,6 +53,19 @@ struct KeyGlobTests {
         #expect(await node.run("keys").output == "@db2/a\n")
     }
 
+    @Test("an empty exclusion or a list of patterns does not widen a deletion")
+    func widenedDeletions() async throws {
+        let node = try SingleNodeFixture()
+        await Self.fill(node)
+        #expect(await node.run("del", "-g", "!", "--yes").errors.contains("protects no key"))
+        let job = await node.run("grep", "v", "-g", "!", "--delete", "--yes")
+        #expect(job.errors.contains("protects no key"))
+        let joined = await node.run("grep", "-e", "[a", "-e", "v]", "--delete", "--yes")
+        #expect(joined.errors.contains("`[a` is malformed"))
+        #expect(await node.run("grep", "-F", "-e", "v|\u{301}", "-e", "x").code == .negative)
+        #expect(await node.run("keys", "--count").output == "7\n")
+    }
+
     @Test("a restore with the selection of a deletion undoes it")
     func deleteAndRestore() async throws {
         let node = try SingleNodeFixture()

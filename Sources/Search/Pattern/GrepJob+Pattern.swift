@@ -4,11 +4,17 @@ extension GrepJob {
     /// The reason to refuse a well-formed pattern as too dangerous; nil if there is none. An empty
     /// alternative usually comes from a list of patterns with a missing entry.
     package var patternProblem: String? {
+        if query.filter.globs.contains("!") { return "the glob ! is empty and protects no key" }
         guard let syntax = try? PatternParser.syntax(of: query), syntax.hasEmptyAlternative else {
             return nil
         }
         return "one of the patterns or alternatives is empty, and could select unrelated documents"
     }
+}
+
+extension GrepQuery {
+    /// Whether the pattern can be parsed.
+    package var isWellFormed: Bool { (try? PatternParser.syntax(of: self)) != nil }
 }
 
 extension RegexAST {

@@ -26,6 +26,9 @@ extension Command {
             throw CommandError(
                 "--prefix must not be empty; use --glob '*' to delete all keys of a database")
         }
+        guard !values.texts("glob").contains("!") else {
+            throw CommandError("the glob ! is empty and protects no key; nothing was deleted")
+        }
         guard deletion.version == nil || invocation.arguments.count == 1 else {
             throw CommandError("--retrying requires exactly one key")
         }

@@ -91,6 +91,12 @@ struct GrepCommandOptions {
             }
             patterns = [text]
         }
+        // Once joined, `[a` and `b]` would form one class that matches almost everything.
+        if changesKeys, patterns.count > 1, !values.toggle("fixed-strings"),
+            let malformed = patterns.first(where: { !GrepQuery($0).isWellFormed })
+        {
+            throw CommandError("the pattern `\(malformed)` is malformed; nothing was changed")
+        }
         return patterns
     }
 
@@ -204,9 +210,12 @@ struct GrepCommandOptions {
 
     /// Escapes `text` so that it matches literally in a regular expression.
     static func escaped(_ text: String) -> String {
-        String(
-            text.flatMap { letter -> [Character] in
-                #"\.+*?()|[]{}^$#&-~"#.contains(letter) ? ["\\", letter] : [letter]
-            })
+        var result = ""
+        // A `Character` would hide an operator that is followed by a combining mark.
+        for scalar in text.unicodeScalars {
+            if #"\.+*?()|[]{}^$#&-~"#.unicodeScalars.contains(scalar) { result += "\\" }
+            result.unicodeScalars.append(scalar)
+        }
+        return result
     }
 }
