@@ -61,6 +61,14 @@ struct ImportExportTests {
         #expect(await node.run("keys", "--count").output == "295\n")
     }
 
+    @Test("a record that wrongly claims to be JSON keeps its value and loses that type")
+    func mislabelledRecord() async throws {
+        let path = try lines(1) { _ in #"{"$key":"k","type":"json","value":"cut"}"# }
+        #expect(await node.run("import", path).code == .success)
+        let exported = await node.run("export").output
+        #expect(exported.contains("cut") && !exported.contains("json"))
+    }
+
     @Test("a sender starts with one batch in flight, and allows more only after prompt replies")
     func window() async throws {
         let options = try ImportOptions(ToolRun.values("import", []).values)

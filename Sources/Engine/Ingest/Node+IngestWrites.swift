@@ -112,6 +112,11 @@ extension Node {
             let bytes = write.range == nil ? Array(write.value) : batch.documents.bytes
             return try plan.check(bytes, in: write.range)
         } catch {
+            // Not every writer checks JSON as strictly, and an import must not lose their values.
+            if rule.schema == nil {
+                write.contentType = .bytes
+                return nil
+            }
             throw IngestError(line: line, code: error.code, reason: error.reason)
         }
     }
