@@ -208,6 +208,15 @@ struct HTTPIngestTests {
             ends[0] > TestNode.start + .seconds(3600) && ends[1] < TestNode.start + .seconds(70))
     }
 
+    @Test("a header gives the lifetime unless the query does, as for PUT")
+    func lifetimeHeader() {
+        let (fixture, headers) = (IngestFixture(TestNode()), ["Grepvine-TTL: 1h"])
+        #expect(fixture.post("key=id", #"{"id":1}"#, headers).status == 200)
+        #expect(fixture.post("key=id&ttl=never", #"{"id":2}"#, headers).status == 200)
+        #expect(fixture.stored("1")?.end != nil)
+        #expect(fixture.stored("2")?.end == nil)
+    }
+
     @Test("a body that is declared as NDJSON is never an array")
     func declaredLines() {
         let headers = ["Content-Type: Application/X-NDJSON; charset=utf-8"]

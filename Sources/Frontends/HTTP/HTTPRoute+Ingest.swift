@@ -14,6 +14,9 @@ extension HTTPRoute {
             handler: { (call) throws(HTTPProblem) in try HTTPIngestHandler(call) })
     ]
 
+    private static let ingestLifetime: OpenAPISchema = .string(
+        matching: "^(never|[0-9]+(\\.[0-9]*)?(us|µs|ms|s|m|min|h|d))$")
+
     private static let ingestParameters: [OpenAPIParameter] = [
         .query(
             "prefix", .string(length: 0...HTTPIngestHandler.maxParameterLength),
@@ -21,9 +24,8 @@ extension HTTPRoute {
         .query(
             "key", .string(length: 1...HTTPIngestHandler.maxParameterLength),
             "The member that holds each document's key. Without it, keys are generated."),
-        .query(
-            "ttl", .string(matching: "^(never|[0-9]+(\\.[0-9]*)?(us|µs|ms|s|m|min|h|d))$"),
-            "The lifetime of the documents, such as 90s, 7d or never."),
+        .query("ttl", ingestLifetime, "The lifetime of the documents, such as 90s, 7d or never."),
+        .header("Grepvine-TTL", ingestLifetime, "The lifetime, unless the query has one."),
         .query(
             "consistency", .enumeration(Consistency.allCases.map(\.rawValue)),
             "The consistency level of the writes."),

@@ -12,7 +12,8 @@ extension IngestBatch {
         guard field != [] else { throw .badRequest("key must name a member of the documents") }
         self.init(prefix: prefix, keys: field.map(Keys.field) ?? .generated(stem: []))
         expiration = .keep
-        if let text = call.text("ttl") {
+        // The parameter comes last, so it overrides the header.
+        for case let text? in [call.request.header(KeyRequest.ttlHeader), call.text("ttl")] {
             guard let lifetime = PrefixRule.Lifetime(text) else {
                 throw .badRequest("ttl must be never, or a duration from 1ms to 36500d, such as 7d")
             }
