@@ -22,7 +22,7 @@ package struct DocumentSplitter: Sendable {
         /// Nothing but whitespace has been read since the start or since the end of an array.
         case undecided
         case lines
-        /// The line that opens an array, up to its first brace. It may turn out to be plain text.
+        /// A line that begins with a bracket, and is either an array or plain text.
         case arrayStart
         case array
     }
@@ -43,10 +43,13 @@ package struct DocumentSplitter: Sendable {
     private var documentLength = 0
     private var element = ArrayElementScanner()
     private var followsComma = false
+    /// The bytes that follow the bracket in the state `arrayStart`. `offset` is at the bracket.
+    private var opening: [UInt8] = []
     /// Whether all input so far is a part of a byte order mark.
     private var mayHaveByteOrderMark: Bool
 
     private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
+    private static let maxOpeningLength = 4096
 
     /// - Parameters:
     ///   - offset: The position of the first byte in a larger input; it must start a line.
@@ -80,7 +83,7 @@ package struct DocumentSplitter: Sendable {
                 switch state {
                 case .undecided: unsafe detectFormat(rest)
                 case .lines: unsafe readLine(rest)
-                case .arrayStart: unsafe readArrayStart(rest)
+                case .arrayStart: unsafe readArrayStart(rest[0])
                 case .array: unsafe readElement(rest)
                 }
             unsafe rest = UnsafeRawBufferPointer(rebasing: rest[count...])
@@ -97,8 +100,9 @@ package struct DocumentSplitter: Sendable {
     /// Ends the input and closes the last batch.
     package mutating func finish() {
         if mayHaveByteOrderMark { restorePartialMark() }
+        if state == .arrayStart { endOpening(atLineEnd: false) }
         if documentLength > 0 { endDocument(endsLine: false) }
-        if state == .array || state == .arrayStart {
+        if state == .array {
             reject(IngestError.invalidJSON, "the array has no closing bracket")
         }
         state = .lines
@@ -141,8 +145,7 @@ package struct DocumentSplitter: Sendable {
         let byte = unsafe input[0]
         if byte == UInt8(ascii: "[") {
             (state, followsComma) = (.arrayStart, false)
-            // Blank lines before the first array do not count as elements.
-            if documentOffset == 0 { line = 1 }
+            return 1
         } else if !byte.isJSONWhitespace {
             state = .lines
             return 0
@@ -162,14 +165,41 @@ package struct DocumentSplitter: Sendable {
         return end + 1
     }
 
-    /// Treats the input as NDJSON if the line ends inside an element that is not an object.
-    private mutating func readArrayStart(_ input: UnsafeRawBufferPointer) -> Int {
-        let byte = unsafe input[0]
-        guard byte == UInt8(ascii: "{") || byte == UInt8(ascii: "\n") else {
-            return unsafe readElement(UnsafeRawBufferPointer(rebasing: input[..<1]))
+    private mutating func readArrayStart(_ byte: UInt8) -> Int {
+        let endsLine = byte == UInt8(ascii: "\n")
+        let startsWithObject = byte == UInt8(ascii: "{") && lastOfOpening == nil
+        guard endsLine || startsWithObject || opening.count == Self.maxOpeningLength else {
+            opening.append(byte)
+            return 1
         }
-        state = byte == UInt8(ascii: "\n") && documentLength > 0 ? .lines : .array
+        endOpening(atLineEnd: endsLine)
         return 0
+    }
+
+    private var lastOfOpening: UInt8? { opening.last(where: { !$0.isJSONWhitespace }) }
+
+    /// Reads `opening` again. It is plain text if something follows its closing bracket, or if the
+    /// line ends inside an element.
+    private mutating func endOpening(atLineEnd: Bool) {
+        let (text, last) = (opening, lastOfOpening)
+        opening = []
+        var (scanner, end) = (ArrayElementScanner(), -1)
+        repeat {
+            let rest = text[(end + 1)...]
+            let length = unsafe rest.withUnsafeBytes { unsafe scanner.findEnd(in: $0.bytes) }
+            end += length + 1
+        } while end < text.count && text[end] == UInt8(ascii: ",")
+        var isArray = text.dropFirst(end + 1).allSatisfy { $0.isJSONWhitespace }
+        if atLineEnd, end == text.count, let last { isArray = ",{".utf8.contains(last) }
+        state = isArray ? .array : .lines
+        if isArray {
+            offset += 1
+            // Blank lines before the first array do not count as elements.
+            if documentOffset == 0 { line = 1 }
+        } else {
+            append([UInt8(ascii: "[")])
+        }
+        append(text)
     }
 
     private mutating func readElement(_ input: UnsafeRawBufferPointer) -> Int {
