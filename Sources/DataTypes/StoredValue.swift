@@ -113,6 +113,11 @@ package struct StoredValue: Sendable {
         set { (text, parsed, maxEncodedSize) = (newValue, nil, nil) }
     }
 
+    /// Makes a JSON document plain bytes, for an edit after which it may not be JSON.
+    mutating func dropJSONType() {
+        if contentType == .json { contentType = .bytes }
+    }
+
     /// Replaces the contents, and keeps the type, the expiry and the available chunks.
     mutating func replace(with form: ParsedForm) {
         (text, parsed, maxEncodedSize) = (nil, form, nil)

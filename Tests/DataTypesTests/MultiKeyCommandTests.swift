@@ -31,6 +31,17 @@ struct MultiKeyCommandTests {
         #expect(Self.replies(commands) == ["2", "2", "OK", "1", "3", "3"])
     }
 
+    @Test(
+        "a JSON document whose bytes are edited is no longer declared as JSON",
+        arguments: ["append x", "setrange 0 x", "setbit 0 1", "bitfield SET u8 0 1"])
+    func editOfJSON(_ text: String) {
+        var value: StoredValue? = StoredValue(Array("{}".utf8), .json)
+        let words: [[UInt8]] = text.split(separator: " ").map { Array($0.utf8) }
+        let context = AtomicCommand.Context(now: Self.now, maxValueSize: 100)
+        _ = AtomicCommand(words).apply(to: &value, context)
+        #expect(value?.contentType == ContentType.bytes)
+    }
+
     @Test("data above a lowered size limit can be read, expired and renamed, but not added")
     func loweredLimit() {
         var values: [Key: StoredValue?] = [:]

@@ -98,6 +98,7 @@ extension AtomicCommand {
             (value, arguments, _) throws(CommandFailure) in
             var stored = try stringValue(value) ?? StoredValue([])
             stored.bytes += try arguments[1]
+            stored.dropJSONType()
             value = stored
             return .count(stored.bytes.count)
         },
@@ -254,6 +255,7 @@ extension AtomicCommand {
         let missing = end - (stored?.bytes.count ?? 0)
         if missing > 0 { stored?.bytes += [UInt8](repeating: 0, count: missing) }
         stored?.bytes.replaceSubrange(Int(offset)..<end, with: replacement)
+        stored?.dropJSONType()
         value = stored
         return .count(stored?.bytes.count ?? 0)
     }
