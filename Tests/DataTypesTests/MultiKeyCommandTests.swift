@@ -64,6 +64,11 @@ struct MultiKeyCommandTests {
             let reply = run(command, limit: 20)
             #expect(reply.contains("max-value-size"))
         }
+        let moved = run("LMOVE b a LEFT LEFT", limit: 20)
+        #expect(moved == long)
+        _ = run("HSET b f \(long)", limit: 100)
+        let expired = run("HEXPIRE b 9 FIELDS 1 f", limit: 20)
+        #expect(expired.contains("1") && !expired.contains("ERR"))
     }
 
     @Test("a command reports the keys that it needs and that have not been read yet")

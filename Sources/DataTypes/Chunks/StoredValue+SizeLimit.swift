@@ -32,9 +32,16 @@ extension StoredValue {
         guard contentType.isCollection else { return text.hasSameBytes(as: oldText) }
         guard context.allowsChunks, contentType.unchunked != .stream || text.count <= oldText.count
         else { return false }
-        func longLines(_ text: [UInt8]) -> Set<ArraySlice<UInt8>> {
+        // A field's expiry and a member's score may change.
+        let columns = contentType == .hash ? 2 : contentType == .sortedSet ? 1 : Int.max
+        func data(_ line: ArraySlice<UInt8>) -> [ArraySlice<UInt8>] {
+            let parts: [ArraySlice<UInt8>] = line.dropLast().split(
+                separator: CollectionTextCodec.tab, omittingEmptySubsequences: false)
+            return Array(parts.prefix(columns))
+        }
+        func longLines(_ text: [UInt8]) -> Set<[ArraySlice<UInt8>]> {
             let lines = CollectionTextCodec.lineRanges(in: text)
-            return Set(lines.filter { $0.count > context.maxValueSize }.map { text[$0] })
+            return Set(lines.filter { $0.count > context.maxValueSize }.map { data(text[$0]) })
         }
         return longLines(text).isSubset(of: longLines(oldText))
     }

@@ -87,7 +87,7 @@ extension TransactionContext {
         guard lists.allSatisfy({ $0 == ContentType.list.kind }) else { throw .wrongType }
         let reply = transaction.perform([Array(pop.utf8), source])
         guard case .bytes(let element) = reply else { return reply }
-        try transaction.require([Array(push.utf8), target, element])
+        try transaction.add(moved: element, to: target, with: push)
         return reply
     }
 }

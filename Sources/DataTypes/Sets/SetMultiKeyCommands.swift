@@ -13,7 +13,7 @@ extension TransactionContext {
                 guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
                 let reply = transaction.perform([Array("srem".utf8), try arguments[1], member])
                 guard reply == .integer(1) else { return reply }
-                try transaction.require([Array("sadd".utf8), try arguments[2], member])
+                try transaction.add(moved: member, to: try arguments[2], with: "sadd")
                 return reply
             }
         ]

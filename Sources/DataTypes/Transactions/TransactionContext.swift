@@ -38,7 +38,7 @@ package struct TransactionContext: Sendable {
     package var isReadOnly: Bool
     /// The rights of the caller; nil if it has all.
     package var permissions: TransactionPermissions?
-    package let context: AtomicCommand.Context
+    package private(set) var context: AtomicCommand.Context
     /// The values that the running command has replaced, oldest first; nil between commands.
     private var undoLog: [(key: Key, value: StoredValue??)]?
 
@@ -295,6 +295,19 @@ package struct TransactionContext: Sendable {
         let old = try stored(key)
         try value?.checkSize(context.on(Key(key)), replacing: isCopy ? value : old)
         update(Key(key), to: value)
+    }
+
+    /// Adds an element that was already stored, possibly under a higher maximum value size.
+    mutating func add(moved element: [UInt8], to key: [UInt8], with command: String)
+        throws(CommandFailure)
+    {
+        let limit = context.maxValueSize
+        defer { context.maxValueSize = limit }
+        if AtomicCommand.Context.allowsChunks(Key(key)) {
+            // Escaping at most doubles the element.
+            context.maxValueSize = max(limit, 2 * element.count + 1)
+        }
+        try require([Array(command.utf8), key, element])
     }
 
     private mutating func update(_ key: Key, to value: StoredValue?) {
