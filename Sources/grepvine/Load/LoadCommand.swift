@@ -103,9 +103,16 @@ struct LoadRun {
         switch FileReader.read(file.path, limit: maxValueSize) {
         case .failure(let readError): return .rejected(rejection(readError.reason))
         case .success(let bytes):
+            var type = ContentType(path: file.path, content: bytes)
+            do throws(SchemaViolation) {
+                let plan = DocumentPlan(type: type, expiration: nil, rule: (ttl: nil, schema: nil))
+                _ = try plan.check(bytes)
+            } catch {
+                // The extension is wrong, so the content decides.
+                type = ContentType(path: [], content: bytes)
+            }
             do throws(Failure) {
-                try await client.setWithRetries(
-                    key, bytes, ContentType(path: file.path, content: bytes), at: level)
+                try await client.setWithRetries(key, bytes, type, at: level)
                 return .stored(bytes: bytes.count)
             } catch {
                 let commandError = CommandError(error)
