@@ -72,15 +72,14 @@ export async function* readMatches(key, query, first, last, signal) {
   // The key precedes all other keys of which it is a prefix.
   const path = grepPath({ ...query, prefix: key.bytes, context: 0 },
     { limit: last, consistency: consistencyOf(query) });
-  let isFound = false;
   for await (const hit of records(path, signal)) {
-    if (hit.type === "summary" && !hit.complete && !isFound) {
+    if (hit.type === "summary" && !hit.complete) {
       throw new ApiError(0, "incomplete", `the search is incomplete: ${hit.reasons.join(", ")}`);
     }
     if (Key.idOf(hit) !== key.id || hit.line > last) return;
-    isFound = true;
     if (hit.line < first) continue;
     yield { number: hit.line, bytes: bytesOf(hit.text, hit.bytes), matches: hit.matches };
+    if (hit.line === last) return;
   }
 }
 
