@@ -40,6 +40,10 @@ struct KeyGlobTests {
             }
         }
         #expect(await node.run("keys", "--prefix", "s:*").errors.contains("not a wildcard"))
+        #expect(await node.run("keys", "-g", "@db1/*").errors.contains("--db"))
+        let long = RawArgument(String(repeating: "x", count: 70_000))
+        #expect(await node.run("keys", "-g", long).errors.contains("the limit is"))
+        #expect(await node.run("keys", "--prefix", long).errors.contains("the limit is"))
     }
 
     @Test("names that only resemble the prefix of a database belong to database 0")

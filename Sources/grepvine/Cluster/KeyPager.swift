@@ -6,11 +6,25 @@ extension GrepQuery {
     mutating func selectKeys(_ values: ResolvedSettings) throws(CommandError) {
         database = values.optionalInteger("db")
         let prefix: [UInt8] = values.rawValue("prefix")?.bytes ?? []
-        keyPrefix = DatabaseKeyPrefix.prefix(database ?? 0) + prefix
+        keyPrefix = try Key.checkedPrefix(DatabaseKeyPrefix.prefix(database ?? 0) + prefix)
         filter.globs = values.texts("glob")
         guard filter.globs.count <= DocumentFilter.maxGlobs else {
             throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
         }
+        let limit = DocumentFilter.maxTextLength
+        if let glob = filter.globs.first(where: { $0.utf8.count > limit }) {
+            throw CommandError("--glob is \(glob.utf8.count) bytes, the limit is \(limit)")
+        }
+    }
+}
+
+extension Key {
+    /// Returns `prefix`, or throws if it is longer than any key.
+    static func checkedPrefix(_ prefix: [UInt8]) throws(CommandError) -> [UInt8] {
+        guard prefix.count <= Key.maxLength else {
+            throw CommandError("the prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        }
+        return prefix
     }
 }
 

@@ -12,7 +12,7 @@ extension Command {
                 + " 3 means that the totals are incomplete."
         ]
     ) { invocation in
-        let prefix = invocation.arguments.first?.bytes ?? []
+        let prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
         let statistics = try await invocation.cluster.use { try await $0.statistics(of: prefix) }
         invocation.console.output.write(
             invocation.values.toggle("json") ? statistics.json : statistics.table)

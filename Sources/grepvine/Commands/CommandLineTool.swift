@@ -56,6 +56,12 @@ enum CommandLineTool {
         {
             console.printMessage("grepvine: the * in --prefix is a plain character, not a wildcard")
         }
+        if command.settings.contains(where: { $0.flag == "glob" }),
+            values.texts("glob").contains(where: { $0.utf8.starts(with: "@db".utf8) })
+        {
+            console.printMessage(
+                "grepvine: --glob matches names without their @dbN/; select a database with --db")
+        }
         values.fillDefaults(hostName: console.hostName)
         try values.followCgroupLimit(on: console)
         return try await command.run(

@@ -24,7 +24,7 @@ extension Command {
         }
         let options = try FeedOptions(values, start: values.toggle("existing") ? .existing : .now)
         var query = ChangeQuery()
-        query.prefix = invocation.arguments.first?.bytes ?? []
+        query.prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
         query.includesValues = values.toggle("values")
         query.includesExpiries = values.toggle("expiries")
         let printer = ChangePrinter(isJSON: values.toggle("json"))
