@@ -161,7 +161,7 @@ extension Setting {
         output(
             "sort", .choice(["path", "none"]),
             "Accepted for compatibility with ripgrep; hits are always sorted by key."),
-        output("stats", .toggle, "Print statistics after the results, or with -q instead of them."),
+        output("stats", .toggle, "Print statistics after the results; also works with -q."),
         output("json", .toggle, "Print results as JSON Lines, in ripgrep's format."),
         output(
             "explain", .toggle,
