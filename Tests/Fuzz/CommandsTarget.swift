@@ -15,7 +15,17 @@ enum CommandsTarget: FuzzTarget {
         cluster.close(client.session.id)
     }
 
-    static var seeds: [[UInt8]] { CommandSequence.ordinaryInputs.map { FuzzInput.seed(0, [$0]) } }
+    /// Each template after each extreme number has been stored, because coverage does not guide the
+    /// fuzzer towards an overflow.
+    static var seeds: [[UInt8]] {
+        CommandSequence.ordinaryInputs.flatMap { (ordinary: [UInt8]) -> [[UInt8]] in
+            CommandSequence.floats.indices.map { (shift: Int) -> [UInt8] in
+                var input = ordinary
+                input[CommandSequence.commandSize - 1] = UInt8(shift)
+                return FuzzInput.seed(0, [input])
+            }
+        }
+    }
 
     /// Inserts a whole command, which keeps the following ones intact.
     static let dictionary = [String(repeating: "\0", count: CommandSequence.commandSize)]

@@ -25,14 +25,17 @@ enum CursorTarget: FuzzTarget {
         _ = forger.send(use, contents: contents + input[2])
     }
 
-    /// Each seed sets two adjacent numbers to 1. In every format the numbers follow one byte.
+    /// Each seed sets a number to 1 and the next to a boundary value, because coverage does not
+    /// guide the fuzzer towards an overflow. In every format the numbers follow one byte.
     static var seeds: [[UInt8]] {
         var seeds: [[UInt8]] = []
         for (number, use) in forger.uses.enumerated() {
             seeds.append(FuzzInput.seed(UInt8(number), [[], [0, 0, 0, 0], []]))
             for offset in stride(from: 1, to: min(use.contents.count, 128), by: 8) {
-                let edits: [UInt8] = [UInt8(offset), 1, UInt8(offset + 8), 1]
-                seeds.append(FuzzInput.seed(UInt8(number), [edits]))
+                for boundary in CursorForger.boundaries.indices {
+                    let edits: [UInt8] = [UInt8(offset), 1, UInt8(offset + 8), UInt8(boundary)]
+                    seeds.append(FuzzInput.seed(UInt8(number), [edits]))
+                }
             }
         }
         return seeds
