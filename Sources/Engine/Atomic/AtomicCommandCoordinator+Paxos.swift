@@ -83,7 +83,8 @@ extension AtomicCommandCoordinator {
         plan(round, of: queue, &context, &replica)
         reportLargeRound(of: queue, &context)
         return QuorumReadRequest(
-            key: queue.key, ballot: round.ballot, purpose: .atomic, atLeast: .zero,
+            key: queue.key, ballot: round.ballot,
+            purpose: .atomic(rewrites: round.batch.contains { $0.command.isNoOp }), atLeast: .zero,
             deadline: round.deadline, localCopy: round.localCopy.map { ($0.version, queue) })
     }
 

@@ -19,8 +19,9 @@ struct PendingRead {
         /// A SET that reads first, to preserve the key's expiry or to choose a version above the
         /// stored one.
         indirect case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
-        /// The read phase of a Paxos round that runs atomic commands on the key.
-        case atomic
+        /// The read phase of a Paxos round that runs atomic commands on the key. If `rewrites`, the
+        /// round stores the value under its ballot even if no command changes it.
+        case atomic(rewrites: Bool)
         /// A transaction's read. If it carries the ID of the transaction's commit record, it also
         /// locks the key against other writers (an intent) until the transaction is resolved.
         /// A watched key without a record counts as evicted if records after its `removalBound`

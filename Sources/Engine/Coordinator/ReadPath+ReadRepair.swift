@@ -81,6 +81,14 @@ extension ReadPath {
     ) {
         guard let deadline = generalPath[id]?.deadline else { return }
         guard context.now.instant < deadline else { return handleTimer(id, &context, &replica) }
+        var result = result
+        // A rewrite brings the value to a replica that rejects its old version. It must not wait
+        // for anti-entropy, which is blocked by the promise that the rewrite is to end.
+        if case .atomic(rewrites: true)? = generalPath[id]?.purpose,
+            case .superseded(let newer) = result, newer.isUpperBound
+        {
+            result = .held
+        }
         let step = generalPath[id]?.coordinator.repairCompleted(
             repair.version, on: repair.owner, result)
         if let step { proceed(id, step, &context, &replica) }
