@@ -18,6 +18,10 @@ def main():
                               (["status"], "status")):
             printed = json.loads(node.tool(*command, "--json")[1])
             served = json.loads(node.request("GET", f"/v1/{path}")[2])
+            if path == "status":
+                # Only the route reports the counters, which the console shows.
+                for member in served["members"]:
+                    del member["activity"]
             check(shape(printed) == shape(served), f"/v1/{path} has the members that the command"
                   " line prints", f"{printed}\n{served}")
         token = node.tool("token", "create", "--role", "admin")[1].strip()
