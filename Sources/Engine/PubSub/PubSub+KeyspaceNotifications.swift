@@ -3,8 +3,8 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Keyspace notifications. Subscribers to channels such as `__keyevent@0__:expired` are notified of
-/// keys written, deleted or expired on any node. In cluster mode they are notified only of the keys
-/// whose master is their node, because cluster clients subscribe on every master.
+/// keys written, deleted or expired on any node. In cluster mode, each master reports only the keys
+/// in its own slots, because cluster clients subscribe on every master.
 extension PubSub {
     /// Internal channel on which a node announces that it has subscribers to keyspace
     /// notifications. A non-empty payload requests write events as well as deletions and
