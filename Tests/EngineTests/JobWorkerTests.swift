@@ -74,7 +74,7 @@ struct JobWorkerTests {
         _ = try report(.create(.grep(GrepJob(query, .delete)), id: "j"))
         // The next wake-up takes the hits and sends the commands.
         func waitingHit() -> Key? {
-            for (_, response) in node.test.node.context.replies.forJobs {
+            for case (_, let response?) in node.test.node.context.replies.components[.job] {
                 if case .hits(let batch) = response, let hit = batch.hits.first { return hit.key }
             }
             return nil

@@ -10,12 +10,8 @@ package struct ClientReplies: ~Copyable {
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     var order = PerKeySequencer()
     var holds = ChunkedReadHolds()
-    var ingest = IngestReplies()
     package var budget = ReplyBudget()
-    /// The responses to the requests that this node has issued for jobs.
-    var forJobs: [(number: UInt64, response: Response)] = []
-    /// The responses to the greps of streams of changes.
-    var forFeeds: [(number: UInt64, response: Response)] = []
+    var components = ComponentReplies()
     /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
     /// runtime has taken the effects.
     private var valueBytes = 0
@@ -28,16 +24,12 @@ package struct ClientReplies: ~Copyable {
         if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
             order.complete(id.keyOrderTicket, wrote: response.version)
         }
-        if id.session == RequestID.ingestSession { return ingest.add(response, to: id.number) }
-        if id.session == RequestID.feedSession { return forFeeds.append((id.number, response)) }
         var id = id
         id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
         let size = response.footprint
         budget.release(id, replySize: size)
-        guard id.session != RequestID.jobSession else {
-            return forJobs.append((id.number, response))
-        }
+        guard id.origin == .client else { return components.add(response, to: id) }
         valueBytes += size ?? 0
         effects.append(.reply(response, id))
     }
@@ -46,7 +38,7 @@ package struct ClientReplies: ~Copyable {
     mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
     {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
-        if id.session == RequestID.ingestSession { return ingest.written.append(id.number) }
+        if id.origin == .ingest { return components.add(nil, to: id) }
         budget.release(id, replySize: 0)
         fastPath.append(kind, to: id)
     }
@@ -57,17 +49,6 @@ package struct ClientReplies: ~Copyable {
         budget.release(id, replySize: record.valueLength)
         fastPath.append(record, to: id)
     }
-}
-
-/// The sessions of requests that a node sends to itself. No connection has these numbers, and
-/// `ClientReplies` keeps their responses inside the node.
-extension RequestID {
-    /// The writes of batches of documents. They are only counted, so they need no continuations.
-    static let ingestSession = UInt64.max - 22
-    /// The requests of jobs, each of which has a continuation in `JobCoordinator`.
-    static let jobSession = UInt64.max - 23
-    /// The greps of streams of changes.
-    static let feedSession = UInt64.max - 24
 }
 
 extension Response {

@@ -189,7 +189,7 @@ extension GrepCoordinator {
         guard let stream = streams[id] else { return }
         // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
         if stream.pendingRequest == nil, stream.confirming == nil,
-            stream.session != RequestID.feedSession,
+            RequestOrigin(session: stream.session) != .feed,
             stream.lastUse + context.timeouts.idleStream <= context.now.instant
         {
             return closeStream(id, &context)

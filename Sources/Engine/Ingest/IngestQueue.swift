@@ -49,7 +49,7 @@ struct RunningIngest {
     }
 
     func writeID(of index: Int) -> RequestID {
-        RequestID(session: RequestID.ingestSession, number: id << Self.indexBits | UInt64(index))
+        RequestID(.ingest, number: id << Self.indexBits | UInt64(index))
     }
 }
 
@@ -92,25 +92,24 @@ struct IngestQueue {
         bytes += batch.documents.size
     }
 
-    /// Counts the replies to writes, and removes them.
-    mutating func count(_ replies: inout IngestReplies) {
-        var rest = replies.written[...]
+    /// Counts the replies to writes.
+    mutating func count(_ replies: [ComponentReplies.Reply]) {
+        var rest = replies[...]
         while let first = rest.first {
-            let id = first >> RunningIngest.indexBits
-            let count = rest.prefix { $0 >> RunningIngest.indexBits == id }.count
-            rest = rest.dropFirst(count)
+            let id = first.number >> RunningIngest.indexBits
+            let ofBatch = rest.prefix { $0.number >> RunningIngest.indexBits == id }
+            rest = rest.dropFirst(ofBatch.count)
             guard let index = batches.firstIndex(where: { $0.id == id }) else { continue }
-            batches[index].pendingWrites -= count
-            batches[index].result.stored += count
+            var stored = ofBatch.count
+            for case (let number, .failure(let failure)?) in ofBatch {
+                let document = Int(number - id << RunningIngest.indexBits)
+                batches[index].record(failure, ofDocument: document)
+                stored -= 1
+            }
+            batches[index].pendingWrites -= stored
+            batches[index].result.stored += stored
         }
-        for (number, failure) in replies.failed {
-            let id = number >> RunningIngest.indexBits
-            guard let index = batches.firstIndex(where: { $0.id == id }) else { continue }
-            batches[index].record(failure, ofDocument: Int(number - id << RunningIngest.indexBits))
-        }
-        pendingWrites -= replies.written.count + replies.failed.count
-        replies.written.removeAll(keepingCapacity: true)
-        replies.failed = []
+        pendingWrites -= replies.count
     }
 
     /// Starts no further documents of the batches that meet a condition.
@@ -128,19 +127,5 @@ struct IngestQueue {
         batches.removeAll(where: \.isFinished)
         for run in finished { bytes -= run.batch.documents.size }
         return finished
-    }
-}
-
-/// The replies to the writes of ingest, until `Node.advanceIngest` counts them.
-struct IngestReplies {
-    /// The request numbers of the writes that reached their consistency level.
-    var written: [UInt64] = []
-    var failed: [(number: UInt64, failure: Failure)] = []
-
-    var isEmpty: Bool { written.isEmpty && failed.isEmpty }
-
-    mutating func add(_ response: Response, to number: UInt64) {
-        guard case .failure(let failure) = response else { return written.append(number) }
-        failed.append((number, failure))
     }
 }

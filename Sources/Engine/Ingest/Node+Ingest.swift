@@ -94,7 +94,9 @@ extension Node {
     /// When `advanceIngest` next has work. The periodic work notices deadlines.
     var nextIngestStep: Instant {
         guard !ingest.batches.isEmpty else { return .distantFuture }
-        let hasWork = !context.replies.ingest.isEmpty || canStartDocument && ingest.current != nil
+        let hasWork =
+            context.replies.components.hasReplies(for: .ingest)
+            || canStartDocument && ingest.current != nil
         return hasWork ? context.now.instant : .distantFuture
     }
 
@@ -109,7 +111,7 @@ extension Node {
     /// Starts one slice of documents, and replies to the batches that are finished.
     mutating func advanceIngest() {
         guard !ingest.batches.isEmpty else { return }
-        ingest.count(&context.replies.ingest)
+        ingest.count(context.replies.components.take(for: .ingest))
         let now = context.now.instant
         ingest.fail(with: Self.ingestTimeout) { $0.deadline <= now }
         var slice = (count: IngestQueue.sliceCount, size: IngestQueue.sliceSize)
@@ -121,7 +123,7 @@ extension Node {
             ingest.batches[index] = run
         }
         dispatchEvents()
-        ingest.count(&context.replies.ingest)
+        ingest.count(context.replies.components.take(for: .ingest))
         for run in ingest.takeFinished() { finish(run) }
     }
 

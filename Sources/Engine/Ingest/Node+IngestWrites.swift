@@ -140,7 +140,7 @@ extension Node {
             ingest.pendingWrites += 1
             return
         }
-        guard !isDeferred, isKeyIdle(write.key, for: RequestID.ingestSession) else {
+        guard !isDeferred, isKeyIdle(write.key, for: RequestOrigin.ingest.session) else {
             let replaced = run.deferred.updateValue(
                 (run.next, request(for: write, level)), forKey: Key(Array(write.key)))
             if replaced != nil { run.replaced += 1 }

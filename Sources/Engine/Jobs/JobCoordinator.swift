@@ -2,8 +2,8 @@ import GrepvineDistCore
 
 /// A node's state for jobs (design decision 0083).
 ///
-/// Jobs are built from ordinary requests, which the node sends to itself in the session
-/// `RequestID.jobSession`. Their responses are handled at the next wake-up, so a job never runs
+/// Jobs are built from ordinary requests, which the node sends to itself with the origin
+/// `RequestOrigin.job`. Their responses are handled at the next wake-up, so a job never runs
 /// inside another component, and clients are served between its steps.
 struct JobCoordinator {
     typealias Continuation = (Response, inout Node) -> Void
@@ -67,20 +67,20 @@ extension Node {
     ) -> UInt64 {
         jobs.lastRequestNumber += 1
         jobs.continuations[jobs.lastRequestNumber] = continuation
-        let id = RequestID(session: RequestID.jobSession, number: jobs.lastRequestNumber)
+        let id = RequestID(.job, number: jobs.lastRequestNumber)
         handleRequest(request, id, deadline: timeout)
         dispatchEvents()
         return id.number
     }
 
     /// When `stepJobs` must run next.
-    var nextJobStep: Instant { context.replies.forJobs.isEmpty ? jobs.nextWake : now.instant }
+    var nextJobStep: Instant {
+        context.replies.components.hasReplies(for: .job) ? now.instant : jobs.nextWake
+    }
 
     /// Handles the responses that have arrived, and starts the work that is due.
     mutating func stepJobs() {
-        let responses = context.replies.forJobs
-        context.replies.forJobs = []
-        for (number, response) in responses {
+        for case (let number, let response?) in context.replies.components.take(for: .job) {
             jobs.continuations.removeValue(forKey: number)?(response, &self)
         }
         while let first = jobs.delayed.first, first.due <= now.instant {

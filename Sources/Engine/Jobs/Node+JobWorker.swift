@@ -135,7 +135,7 @@ extension Node {
                 ])
         }
         // Closing the stream drops a request that waits for a batch, without a response.
-        greps.closeStreams(of: RequestID.jobSession, &context)
+        greps.closeStreams(of: RequestOrigin.job.session, &context)
         if attempt.search == .fetching { jobs.continuations[attempt.searchRequest] = nil }
         pollJobsSoon()
     }

@@ -10,7 +10,7 @@ extension Node {
     ) {
         switch request {
         case .grepNext, .grepCancel, .changesNext, .changesCancel, .invalidations: break
-        default: if id.session != RequestID.jobSession { context.metrics.requests += 1 }
+        default: if id.origin != .job { context.metrics.requests += 1 }
         }
         var end = context.operationDeadline
         if let deadline { end = min(end, context.now.instant + deadline) }

@@ -6,7 +6,7 @@ extension Node {
     private static let maxFeedSteps = 32
 
     @inline(__always)
-    var hasFeedWork: Bool { feeds.hasWork || !context.replies.forFeeds.isEmpty }
+    var hasFeedWork: Bool { feeds.hasWork || context.replies.components.hasReplies(for: .feed) }
 
     mutating func openStream(_ query: ChangeQuery, _ id: RequestID) {
         guard context.topology != nil else {
@@ -36,9 +36,7 @@ extension Node {
     }
 
     private mutating func passHitsToFeeds() {
-        let responses = context.replies.forFeeds
-        context.replies.forFeeds = []
-        for (id, response) in responses {
+        for case (let id, let response?) in context.replies.components.take(for: .feed) {
             if let stream = feeds.recipient(of: id), stream.search?.id == id {
                 stream.receiveHits(response, &context)
             } else if case .hits(let batch) = response {
@@ -54,18 +52,17 @@ extension Node {
                 key, level: .one, atLeast: version, purpose: .feed(id),
                 deadline: context.now.instant + context.timeouts.retry * 2, &context, &replica)
         case .grep(.grepNext(let stream), let id):
-            greps.next(stream, RequestID(feed: id), &context, replica)
+            greps.next(stream, RequestID(.feed, number: id), &context, replica)
         case .grep(.grep(let query), let id):
             greps.begin(
-                query, RequestID(feed: id), deadline: FeedSearch.grepDeadline, &context, replica)
+                query, RequestID(.feed, number: id), deadline: FeedSearch.grepDeadline, &context,
+                replica)
         case .grep(let request, _): preconditionFailure("\(request) is not a grep")
         case .cancelGrep(let stream, let id):
-            let waiting = greps.streams.first { $0.value.pendingRequest == RequestID(feed: id) }
+            let waiting = greps.streams.first {
+                $0.value.pendingRequest == RequestID(.feed, number: id)
+            }
             if let stream = stream ?? waiting?.key { greps.closeStream(stream, &context) }
         }
     }
-}
-
-extension RequestID {
-    fileprivate init(feed id: UInt64) { self.init(session: Self.feedSession, number: id) }
 }
