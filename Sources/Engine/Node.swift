@@ -328,6 +328,8 @@ package struct Node: ~Copyable {
             reads.handleRepairOutcome(repair, partition, with: outcome, &context, &replica)
         case .writeFinished(let purpose, _, let outcome):
             atomicCommands.handleWrite(purpose, outcome, &context, &replica)
+        case .rewriteNeeded(let key):
+            atomicCommands.rewriteUnchanged(key, requester: .none, &context, &replica)
         case .rewritten(let rewrite): announce(rewrite)
         case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):

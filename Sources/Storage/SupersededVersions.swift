@@ -54,15 +54,27 @@ struct SupersededVersions: ~Copyable {
         if pendingCount == pending.count { flushPending() }
     }
 
-    private mutating func flushPending() {
+    /// Makes the result of `contains` unknown for a version that is not in the table.
+    mutating func markUncertain(_ version: Version) {
+        let entry = allocatedEntry(of: version)
+        entry.pointee.maxDisplaced = max(entry.pointee.maxDisplaced, version.clock)
+    }
+
+    @inline(__always)
+    private mutating func allocatedEntry(of version: Version) -> UnsafeMutablePointer<Entry> {
         if entries == nil {
             memory = MemorySegment(bytes: Self.count * Self.entryBytes)
             entries = memory?.base
         }
+        guard let entry = entry(of: version) else {
+            preconditionFailure("cannot allocate 2 MiB for the version history")
+        }
+        return entry
+    }
+
+    private mutating func flushPending() {
         for version in pending {
-            guard let entry = entry(of: version) else {
-                preconditionFailure("cannot allocate 2 MiB for the version history")
-            }
+            let entry = allocatedEntry(of: version)
             let old = entry.pointee
             guard old.version != version else { continue }
             let maxDisplaced = max(old.maxDisplaced, old.version.clock)
@@ -109,6 +121,12 @@ extension RecordStore {
     /// that arrived after a newer write. The command still counts as applied just before that
     /// write, because its Paxos promise kept older writes out.
     package mutating func recordSuperseded(_ version: Version) { versionHistory.insert(version) }
+
+    /// Records that a write may take effect without being stored here, so that `wasStored` does
+    /// not deny it.
+    package mutating func recordUncertain(_ version: Version) {
+        versionHistory.markUncertain(version)
+    }
 
     /// Returns whether the version was once stored here and then replaced or removed; nil if that
     /// is no longer known.

@@ -55,15 +55,14 @@ struct PaxosPromisesTests {
         #expect(promises.isEmpty)
     }
 
-    @Test("a read repair invalidates lower promises, so a release does not restore them")
-    func invalidated() {
+    @Test("a preempted ballot blocks lower versions until it is released")
+    func preemptedBlocks() {
         var promises = PaxosPromises()
         for ballot in [UInt64(5), 7] { _ = Self.grant(ballot, to: &promises) }
-        promises.recordReadRepair(Self.version(4), of: Self.hash)
-        promises.release(Self.version(7), of: Self.hash)
-        #expect(promises.ballot(of: Self.hash) == Self.version(7))
-        let due = promises.overdue(since: Self.start, now: Self.start + .milliseconds(1))
-        #expect(due.keys == ["key"], "the key is due to be rewritten unchanged")
+        #expect(promises.hasPreemptedBallot(above: Self.version(4), of: Self.hash))
+        #expect(!promises.hasPreemptedBallot(above: Self.version(5), of: Self.hash))
+        promises.release(Self.version(5), of: Self.hash)
+        #expect(!promises.hasPreemptedBallot(above: Self.version(4), of: Self.hash))
     }
 
     @Test("an overdue promise is reported once per interval and stays in force (C4)")

@@ -22,9 +22,6 @@ package struct PaxosPromises: Sendable {
         /// Lower ballots that held the promise earlier. Their proposers may still write if the
         /// current one does not, so the values that they read must be protected too.
         var preempted: [Version] = []
-        /// True if a proposer that lost this promise to a higher ballot must no longer write,
-        /// because a write arrived that it has not read.
-        var isInvalidated = false
         var isOpen = true
 
         /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
@@ -181,26 +178,18 @@ package struct PaxosPromises: Sendable {
         }
     }
 
-    /// Records that a proposer's read repair stored an older write on this replica. If its version
-    /// is below the ballot that last lost the key's promise, that ballot's proposer has not read
-    /// the write and must no longer write.
-    package mutating func recordReadRepair(_ version: Version, of hash: KeyHash) {
-        guard let slot = index.slot(of: hash.bits) else { return }
-        if let earlier = slots[slot].preempted.last, version < earlier {
-            slots[slot].isInvalidated = true
-        }
+    /// Whether a proposer that has lost the key's promise may still write above `version`.
+    package func hasPreemptedBallot(above version: Version, of hash: KeyHash) -> Bool {
+        index.slot(of: hash.bits).flatMap { slots[$0].preempted.last } ?? .zero > version
     }
 
     /// Releases the promise of a proposer that will never write. The promise returns to the ballot
-    /// that it last preempted, if any. If that ballot's proposer has missed a write, the promise is
-    /// marked overdue instead, so an owner soon ends it by rewriting the key's current value.
+    /// that it last preempted, if any.
     package mutating func release(_ ballot: Version, of hash: KeyHash) {
         guard let slot = index.slot(of: hash.bits) else { return }
         let promise = slots[slot]
         if promise.ballot != ballot {
             if !promise.preempted.isEmpty { slots[slot].preempted.removeAll { $0 == ballot } }
-        } else if promise.isInvalidated, !promise.preempted.isEmpty {
-            slots[slot].lastReported = .start
         } else if let earlier = promise.preempted.last {
             slots[slot].ballot = earlier
             slots[slot].preempted.removeLast()

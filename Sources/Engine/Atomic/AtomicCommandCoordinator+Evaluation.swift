@@ -21,9 +21,7 @@ extension AtomicCommandCoordinator {
         if case .value(let record) = stored { copy.size = record.value.count }
         if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
             let result = evaluate(round, on: queue.key, stored, &context, &replica)
-            let needsRewrite =
-                result.after?.missingChunks.isEmpty == false
-                || round.batch.contains(where: \.command.isNoOp)
+            let needsRewrite = round.rewrites || result.after?.missingChunks.isEmpty == false
             assignBallot(
                 to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, &context)
             // A short command such as SETRANGE can have a large result.

@@ -35,7 +35,9 @@ extension AtomicCommandCoordinator {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         switch purpose {
-        case .atomic: continueRound(on: key, reading: outcome, &context, &replica)
+        case .atomic(let rewrites):
+            if rewrites { queues[key]?.round?.rewrites = true }
+            continueRound(on: key, reading: outcome, &context, &replica)
         case .transaction(let id, _, _): run(id, reading: key, outcome, &context, &replica)
         case .commitPart(let transaction):
             handleCommitPart(outcome, of: transaction, &context, &replica)
@@ -80,11 +82,12 @@ extension AtomicCommandCoordinator {
             queues.advance(queue)
             return nil
         }
+        round.rewrites = round.batch.contains { $0.command.isNoOp }
         plan(round, of: queue, &context, &replica)
         reportLargeRound(of: queue, &context)
         return QuorumReadRequest(
             key: queue.key, ballot: round.ballot,
-            purpose: .atomic(rewrites: round.batch.contains { $0.command.isNoOp }), atLeast: .zero,
+            purpose: .atomic(rewrites: round.rewrites), atLeast: .zero,
             deadline: round.deadline, localCopy: round.localCopy.map { ($0.version, queue) })
     }
 
@@ -141,7 +144,7 @@ extension AtomicCommandCoordinator {
             let failure = quorumFailure.failure(naming: { context.name(of: $0) })
             return finishRound(of: queue, .failure(failure), &context, &replica)
         }
-        if round.localCopy?.matches(outcome) == true {
+        if !round.rewrites, round.localCopy?.matches(outcome) == true {
             return confirmLocalCopy(of: queue, &context, &replica)
         }
         _ = takeLocalCopy(of: round)
@@ -165,10 +168,7 @@ extension AtomicCommandCoordinator {
             queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
             round.batch.removeSubrange(round.replies.count...)
         }
-        guard
-            result.hasChanged || round.chunks.isEvicted
-                || round.batch.contains(where: \.command.isNoOp)
-        else {
+        guard result.hasChanged || round.chunks.isEvicted || round.rewrites else {
             releasePromise(round.ballot, on: key, &context, &replica)
             return finishRound(of: queue, .atomic(.ok, result.version), &context, &replica)
         }

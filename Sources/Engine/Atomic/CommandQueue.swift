@@ -13,6 +13,8 @@ final class CommandQueue {
         @exclusivity(unchecked) var batch: [QueuedCommand] = []
         /// The round's ballot; nil for a read-only round, which needs no promise.
         @exclusivity(unchecked) var ballot: Version?
+        /// Whether the round stores the value under its ballot even if no command changes it.
+        @exclusivity(unchecked) var rewrites = false
         @exclusivity(unchecked) var replies: [CommandReply] = []
         @exclusivity(unchecked) var admission = WriteAdmission.ordinary
         /// The proposer's own record at the start of the round, until phase 1 has ended.

@@ -60,6 +60,8 @@ enum ComponentEvent {
     case roundAccepted(CommandQueue)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
+    /// A transaction cannot read the key until its value has been written under a new ballot.
+    case rewriteNeeded(Key)
     /// A key is about to get a new version without a change of its value.
     indirect case rewritten(RewriteTable.Rewrite)
     /// A key on which clients of this node are blocked was written.

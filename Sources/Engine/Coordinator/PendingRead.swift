@@ -48,7 +48,7 @@ struct PendingRead {
     /// If set, the read is a Paxos prepare: replicas that reply promise to accept no lower version
     /// (rule C2).
     let ballot: Version?
-    let purpose: Purpose
+    var purpose: Purpose
     let deadline: Instant
     /// When the first requests were sent, for latency samples. Nil after a retransmission or hedge,
     /// which makes samples ambiguous.

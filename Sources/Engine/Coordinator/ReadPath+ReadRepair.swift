@@ -79,15 +79,24 @@ extension ReadPath {
         _ id: UInt64, _ repair: ReadRepairID, _ result: ReadCoordinator.RepairResult,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard let deadline = generalPath[id]?.deadline else { return }
-        guard context.now.instant < deadline else { return handleTimer(id, &context, &replica) }
+        guard let read = generalPath[id] else { return }
+        guard context.now.instant < read.deadline else {
+            return handleTimer(id, &context, &replica)
+        }
         var result = result
+        switch (read.purpose, result) {
         // A rewrite brings the value to a replica that rejects its old version. It must not wait
         // for anti-entropy, which is blocked by the promise that the rewrite is to end.
-        if case .atomic(rewrites: true)? = generalPath[id]?.purpose,
-            case .superseded(let newer) = result, newer.isUpperBound
-        {
+        case (.atomic(rewrites: true), .superseded(let newer)) where newer.isUpperBound:
             result = .held
+        // The replica takes the value only under a new ballot (design decision 0123).
+        case (.atomic, .superseded(let newer)) where newer == read.ballot:
+            generalPath[id]?.purpose = .atomic(rewrites: true)
+            result = .held
+        case (_, .superseded(let newer)) where newer == read.ballot:
+            context.events.append(.rewriteNeeded(read.key))
+            result = .promised
+        default: break
         }
         let step = generalPath[id]?.coordinator.repairCompleted(
             repair.version, on: repair.owner, result)

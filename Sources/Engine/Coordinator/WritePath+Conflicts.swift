@@ -80,11 +80,16 @@ extension WritePath {
         _ write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> (stored: Version, reply: WriteCoordinator.Reply?) {
         let version = write.coordinator.version
-        let stored = write.key.bytes.withUnsafeBytes { bytes in
-            replica.store.find(bytes, replica.store.hash(of: bytes, partition: write.partition))?
-                .version
+        let (stored, promised) = write.key.bytes.withUnsafeBytes { bytes in
+            let hash = replica.store.hash(of: bytes, partition: write.partition)
+            return (
+                replica.store.find(bytes, hash)?.version ?? .zero,
+                replica.promises.ballot(of: hash) ?? .zero
+            )
         }
-        guard let stored else { return (.zero, nil) }
+        // The proposer that holds the promise may write this value under its ballot.
+        let newest = max(stored, promised)
+        guard newest > .zero else { return (.zero, nil) }
         if stored == version { return (stored, .accepted) }
         // A version's origin identifies the node that assigned it. This node's Paxos ballots differ
         // from its other versions in the origin's lowest bit, so ignore that bit.
@@ -93,7 +98,7 @@ extension WritePath {
             version, in: write.partition, isFromThisBoot: isLocalOrigin, context)
         {
         case true?: return (stored, .accepted)
-        case nil where stored > version: return (stored, .supersededMayHaveHeld(stored))
+        case nil where newest > version: return (stored, .supersededMayHaveHeld(newest))
         default: return (stored, nil)
         }
     }

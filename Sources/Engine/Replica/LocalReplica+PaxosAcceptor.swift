@@ -35,14 +35,19 @@ extension LocalReplica {
         return recordPromise(promise, on: key, hash, context)
     }
 
-    /// Returns `.promised` if the outstanding promise blocks the record, or nil if the record can
-    /// be merged normally.
+    /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
+    ///
+    /// A proposer's read repair passes its own promise, but not one that it has preempted. The
+    /// reply then names the proposer's ballot, under which it must write the value instead (design
+    /// decision 0123).
     func promiseRejection(
         _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
     ) -> WriteCoordinator.Reply? {
-        guard record.version < promise, ballot != promise else { return nil }
-        let stored = store.find(record.key, hash)?.version ?? .zero
-        return stored >= record.version ? nil : .promised
+        guard record.version < promise,
+            ballot != promise || promises.hasPreemptedBallot(above: record.version, of: hash),
+            store.find(record.key, hash)?.version ?? .zero < record.version
+        else { return nil }
+        return ballot == promise && partitions.countsForQuorum(hash.partition)
+            ? .supersededMayHaveHeld(promise) : .promised
     }
-
 }

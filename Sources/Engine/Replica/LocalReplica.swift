@@ -59,6 +59,7 @@ extension LocalReplica {
         }
         let promise = promises.isEmpty ? nil : promises.ballot(of: hash)
         if let promise, let reply = promiseRejection(record, hash, promising: promise, to: ballot) {
+            if reply != .promised { store.recordUncertain(record.version) }
             return reply
         }
         if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
@@ -76,8 +77,6 @@ extension LocalReplica {
                     || promise < record.version && record.version.isReadModifyWrite
             {
                 promises.end(upTo: record.version, of: hash)
-            } else if promise != nil {
-                promises.recordReadRepair(record.version, of: hash)
             }
             return partitions.countsForQuorum(hash.partition) ? .accepted : .acceptedWhileRecovering
         // Only newer writes have arrived since the atomic command's read, so its write counts as
