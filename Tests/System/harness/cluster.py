@@ -1,0 +1,145 @@
+"""Grepvine nodes and clusters."""
+
+import collections
+import contextlib
+import http.client
+import itertools
+import os
+import pathlib
+import re
+import ssl
+
+from .processes import (
+    HOST, TIMEOUT, Failure, Process, ProcessGroup, free_port, require, run, wait_until)
+
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+BINARY = os.path.abspath(os.environ.get("GREPVINE_BINARY", ROOT / ".build/release/grepvine"))
+
+
+class Node(Process):
+    """A `grepvine serve` process. `rpc`, `resp` and `http` are the ports of its first core.
+
+    With `tls_dir`, the node requires TLS, and commands use the administrator's certificate.
+    `host` is the address at which other nodes and commands reach it.
+    """
+
+    def __init__(self, name, directory, *flags, binary=BINARY, cores=1, persistent=False,
+                 tls_dir=None, host=HOST, **options):
+        self.binary, self.cores = binary, cores
+        self.rpc, self.resp, self.http = (free_port(cores) for _ in range(3))
+        self.address = f"{host}:{self.rpc}"
+        self.url = f"{'https' if tls_dir else 'http'}://{HOST}:{self.http}"
+        self.tls_flags = ["--tls-dir", os.path.abspath(tls_dir)] if tls_dir else []
+        self.tls = tls_dir and ssl.create_default_context(cafile=f"{tls_dir}/ca.pem")
+        super().__init__(name, directory, [
+            binary, "serve", "--name", name, "--port", self.rpc, "--resp-port", self.resp,
+            "--http-port", self.http, "--cores", cores, *self.tls_flags, *flags], **options)
+        if persistent:
+            self.command += ["--data", self.data]
+
+    def cli(self, *arguments):
+        """Returns the command line that runs `grepvine ARGUMENTS` against this node."""
+        return [self.binary, *arguments, "--server", self.address, *self.tls_flags]
+
+    def run(self, *arguments, **options):
+        return run(*self.cli(*arguments), **options)
+
+    def require(self, *arguments, **options):
+        return require(*self.cli(*arguments), **options)
+
+    def connect_http(self, core=0):
+        port = self.http + core
+        if self.tls:
+            return http.client.HTTPSConnection(HOST, port, timeout=TIMEOUT, context=self.tls)
+        return http.client.HTTPConnection(HOST, port, timeout=TIMEOUT)
+
+    def request(self, method, target, body=None, headers=None, core=0):
+        """Returns the status, the headers and the body of a response."""
+        with contextlib.closing(self.connect_http(core)) as connection:
+            connection.request(method, target, body, headers or {})
+            response = connection.getresponse()
+            return response.status, response.headers, response.read()
+
+    def get(self, target, **options):
+        """Returns the text of a response that must have status 200."""
+        status, _, body = self.request("GET", target, **options)
+        if status != 200:
+            raise Failure(f"GET {target} from {self.name} returned {status}: {body[:1000]}")
+        return body.decode()
+
+    def metrics(self):
+        """Returns the sums over all cores, by names such as `members{state="alive"}`."""
+        totals = collections.Counter()
+        for core in range(self.cores):
+            text = self.get("/metrics", core=core)
+            for name, value in re.findall(r"^grepvine_(\S+) (\S+)$", text, re.M):
+                totals[name] += float(value)
+        return dict(totals)
+
+    def is_ready(self):
+        if not self.is_running():
+            raise Failure(f"{self.name} exited with {self.wait()}:\n{self.log()[-2000:]}")
+        try:
+            return all(self.request("GET", "/readyz", core=n)[0] == 200 for n in range(self.cores))
+        except OSError:
+            return False
+
+
+class Cluster(ProcessGroup):
+    """Nodes n1, n2, … with the same flags. `options` are those of `Node`.
+
+    Remove a node from `members` when it is no longer expected to answer.
+    """
+
+    def __init__(self, *flags, directory=None, timeout=TIMEOUT, **options):
+        super().__init__(directory)
+        self.flags, self.timeout, self.options = flags, timeout, options
+        self.members = []
+        self.numbers = itertools.count(1)
+
+    def add(self, count, *flags, **options):
+        """Starts nodes that join the cluster, or form it if it has no members. Does not wait."""
+        nodes = [
+            Node(f"n{next(self.numbers)}", self.directory, *self.flags, *flags,
+                 **self.options | options)
+            for _ in range(count)]
+        for node in nodes:
+            if self.members:
+                node.command += ["--seeds", self.addresses()]
+            elif count > 1:
+                node.command += ["--seeds", self.addresses(nodes), "--expect", count]
+            self.launch(node)
+        self.members = self.members + nodes
+        return nodes
+
+    def start(self, count, *flags, **options):
+        """Adds nodes, waits until the cluster is healthy, and returns the new nodes."""
+        nodes = self.add(count, *flags, **options)
+        self.await_healthy()
+        return nodes
+
+    def addresses(self, nodes=None):
+        return ",".join(node.address for node in nodes or self.members)
+
+    def cli(self, *arguments):
+        """Returns the command line that runs `grepvine ARGUMENTS` against any member."""
+        first = self.members[0]
+        return [first.binary, *arguments, "--server", self.addresses(), *first.tls_flags]
+
+    def run(self, *arguments):
+        return run(*self.cli(*arguments), timeout=self.timeout + 10)
+
+    def require(self, *arguments):
+        return require(*self.cli(*arguments), timeout=self.timeout + 10)
+
+    def await_healthy(self):
+        """Waits until all members are ready, have no partitions to move and report no problem."""
+        wait_until(
+            "the nodes are ready", lambda: all(map(Node.is_ready, self.members)), self.timeout)
+        for node in self.members:
+            node.require("topology", "--wait", timeout=self.timeout)
+            wait_until(f"{node} is healthy", lambda: node.run("status")[0] == 0, self.timeout)
+
+    def await_sync(self):
+        """Waits until all earlier writes have reached all of their replicas."""
+        self.require("await-sync", "--timeout", f"{self.timeout}s")
