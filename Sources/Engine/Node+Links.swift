@@ -16,7 +16,7 @@ extension Node {
         context.log(.debug, "link-up", ["peer": .text(context.peers.all[index].name)])
         journalService.announce(to: peer, &context)
         reporter.sendReport(to: peer, &context, replica)
-        sendRebalanceReport(to: peer)
+        rebalancer.linkUp(peer, &context)
         clockSync.requestTime(from: peer, &context)
         keyring.sendState(to: peer, &context)
         pubSub.announceInterest(to: peer, &context)

@@ -13,7 +13,7 @@ extension Node {
         next = min(next, min(nextJobStep, atomicCommands.forwarded.nextCheck))
         next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
         next = min(next, journalService.nextStep(now: context.now.instant))
-        next = min(next, min(recovery.moves.resumeAt, nextRebalanceStep))
+        next = min(next, min(recovery.moves.resumeAt, rebalancer.nextWake))
         return min(
             min(next, nextMaintenance), min(replica.maintenance.nextSliceAt, nextFastPathTimeout))
     }
@@ -46,7 +46,7 @@ extension Node {
         if recovery.moves.resumeAt <= context.now.instant {
             recovery.advanceMoves(&context, &replica)
         }
-        if nextRebalanceStep <= context.now.instant { stepRebalance() }
+        if rebalancer.nextWake <= context.now.instant { stepRebalance() }
         if nextJobStep <= context.now.instant { stepJobs() }
         if journalService.nextStep(now: context.now.instant) <= context.now.instant {
             journalService.step(&context, replica)

@@ -71,14 +71,6 @@ package struct Node: ~Copyable {
     var register: TopologyRegister
     /// Plans the changes of members and owners, and advances them.
     var rebalancer = Rebalancer()
-    /// The report on moves that the peers got last, and when it was sent.
-    var lastRebalanceReport = RebalanceReport()
-    var lastRebalanceReportAt = Instant.start
-    /// When `stepRebalance` last ran, and when it is due ahead of the periodic work.
-    var lastRebalanceStep = Instant.start
-    var nextRebalanceStep = Instant.distantFuture
-    /// The number of reads and writes that had been served at the last periodic check.
-    var servedAtLastTick: UInt64 = 0
     /// Applies encryption and replay checks to incoming gossip (rule S6).
     package internal(set) var gossipFilter: GossipFilter
     /// Tracks whether the memory limit is causing writes to be rejected.
@@ -283,7 +275,7 @@ package struct Node: ~Copyable {
         case .peerUnresponsive(let owner):
             stepGossip { $0.reportUnreachable(owner, now: $1, into: &$2) }
         case .peerDeleted(let peer): stopWaiting(for: peer)
-        case .transfersAdvanced: scheduleRebalanceStep()
+        case .transfersAdvanced: rebalancer.scheduleWake(context)
         case .topologyDecided(let topology): adopt(topology)
         case .accountChangeDecided(let id, let response):
             handleDecision(onAccountChange: id, response)

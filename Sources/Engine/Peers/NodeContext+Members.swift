@@ -103,4 +103,11 @@ extension NodeContext {
         guard let topology else { return }
         _ = send(TopologyMessage(topology), nextID(), to: peer)
     }
+
+    /// Whether the cluster has shrunk to this node, and no other node holds a promise here, which a
+    /// sole owner's writes would bypass.
+    func mayBecomeSoleOwner(_ replica: borrowing LocalReplica) -> Bool {
+        guard !isSoleOwner, replica.promises.isEmpty else { return false }
+        return topology?.members.map(\.id) == [id] && !peers.all.contains(where: \.isConnected)
+    }
 }

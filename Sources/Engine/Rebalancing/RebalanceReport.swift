@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 
 /// `rebalanceReport`: a node's progress in receiving partitions, and the space that it has for
 /// more. A node sends it to its peers when it changes, and periodically while anything is moving.
@@ -69,6 +70,31 @@ struct RebalanceReport: DecodablePeerMessage, Equatable {
 
     func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
         node.rebalancer.record(self, of: envelope.sender, node.context)
-        node.scheduleRebalanceStep()
+        node.rebalancer.scheduleWake(node.context)
+    }
+}
+
+extension RebalanceReport {
+    /// Describes this node. `known` has the flags that neither the context nor the replica shows.
+    init(_ known: Flags, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica) {
+        self.init()
+        flags = known
+        if replica.moves.awaitsCheckpoint { flags.insert(.isReceiving) }
+        if context.votes != nil { flags.insert(.isVoter) }
+        (epoch, settingsVersion) = (context.epoch, context.topology?.settings.version ?? 0)
+        (copied, caughtUp) = (replica.moves.copied, replica.moves.caughtUp)
+        if replica.recoveringCount > 0 {
+            recovering = PartitionSet(
+                Partition.all.filter { replica.partitions.isRecovering($0) })
+        }
+        dataBytes = replica.store.dataBytes
+        if context.limits.eviction == .noeviction {
+            capacityBytes =
+                replica.isPersistent
+                ? context.metrics.disk.map { [dataBytes] in dataBytes + $0.free }
+                : replica.store.maxUsedBytes
+        }
+        receivedBytes = Int(
+            context.metrics.rebalance.receivedBytes - context.metrics.rebalance.receivedBeforePlan)
     }
 }

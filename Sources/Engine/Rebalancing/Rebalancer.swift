@@ -47,12 +47,73 @@ struct Rebalancer {
     private var loggedRefusals: Set<Failure.Code> = []
     private var autoRemoval = AutoRemovalTimer()
     /// When this node adopted the topology that no longer has it as a member.
-    private(set) var leftAt: Instant?
+    private var leftAt: Instant?
+    /// The report that the peers got last, and when it was sent.
+    private var sent = (report: RebalanceReport(), at: Instant.start)
+    /// When `wake` last ran, and when it is due ahead of the periodic work.
+    private var lastWake = Instant.start
+    private(set) var nextWake = Instant.distantFuture
+    /// The number of reads and writes that had been served at the last periodic check.
+    private var servedAtLastTick: UInt64 = 0
 
     private static let maxPendingChanges = 16
     private static let maxBatchDelay = Duration.seconds(1)
+    /// How long a node that has left keeps redirecting and forwarding its clients' requests.
+    private static let lingerTime = Duration.seconds(2)
+    /// The shortest interval between two reports, and between two looks at the plan.
+    private static let minReportInterval = Duration.milliseconds(5)
 
     var hasLeft: Bool { leftAt != nil }
+
+    /// Whether this node has left the cluster and has served its clients for long enough.
+    func mayShutDown(hasGreps: Bool, _ context: borrowing NodeContext) -> Bool {
+        let (now, grepTimeout) = (context.now.instant, context.timeouts.grep)
+        guard let leftAt, leftAt + Self.lingerTime <= now else { return false }
+        // A grep stream cannot continue on another node.
+        return !hasGreps || leftAt + grepTimeout <= now
+    }
+
+    /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
+    mutating func measureLoad(lastServed: Instant?, _ context: inout NodeContext) {
+        let served =
+            context.metrics.hits &+ context.metrics.misses &+ context.metrics.writes
+            &+ context.metrics.atomicCommands
+        context.isServingClients =
+            served != servedAtLastTick
+            || lastServed.map { context.now.instant - $0 < .milliseconds(200) } ?? false
+        servedAtLastTick = served
+    }
+
+    /// Schedules `wake`, so that a burst of progress is handled once.
+    mutating func scheduleWake(_ context: borrowing NodeContext) {
+        nextWake = min(nextWake, max(context.now.instant, lastWake + Self.minReportInterval))
+    }
+
+    /// Records this node's report, and sends it to the peers if they need it.
+    mutating func wake(reporting report: RebalanceReport, _ context: inout NodeContext) {
+        let now = context.now.instant
+        (lastWake, nextWake, reports[context.id]) = (now, .distantFuture, report)
+        var unchanged = sent.report
+        // Sizes change with every write, and matter only roughly.
+        func isNear(_ old: Int, _ new: Int) -> Bool { abs(old - new) <= max(1 << 18, old / 64) }
+        if isNear(unchanged.dataBytes, report.dataBytes) { unchanged.dataBytes = report.dataBytes }
+        if let old = unchanged.capacityBytes, let new = report.capacityBytes, isNear(old, new) {
+            unchanged.capacityBytes = new
+        }
+        let isAwaited =
+            !report.copied.isEmpty || !report.caughtUp.isEmpty
+            || report.flags.contains(.wantsToJoin)
+        let isOld = sent.at + (isAwaited ? .milliseconds(100) : .seconds(5)) <= now
+        guard report != unchanged || isOld else { return }
+        sent = (report, now)
+        for peer in context.peers.all where peer.isConnected { linkUp(peer.id, &context) }
+    }
+
+    /// Sends the latest report to a peer.
+    func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        guard context.supportsRebalancing(peer) else { return }
+        _ = context.send(sent.report, 0, to: peer)
+    }
 
     mutating func record(
         _ report: RebalanceReport, of node: NodeID, _ context: borrowing NodeContext

@@ -24,6 +24,12 @@ struct MovePulls {
 /// Receives the partitions that move to this node, and drops those that have moved away
 /// (design decision 0071).
 extension ReplicaRecovery {
+    /// Returns the state of the transfers, for this node's `RebalanceReport`.
+    func reportFlags(_ replica: borrowing LocalReplica) -> RebalanceReport.Flags {
+        let flags: RebalanceReport.Flags = isReceiving ? .isReceiving : []
+        return lacksSpace(replica) || moves.isOutOfSpace ? flags.union(.isOutOfSpace) : flags
+    }
+
     /// Whether this node is working on a move, so that its report will change soon.
     var isReceiving: Bool {
         !moves.throttled.isEmpty || active.values.contains { $0.purpose != .recovery }

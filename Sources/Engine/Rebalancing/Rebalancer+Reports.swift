@@ -1,33 +1,41 @@
 import GrepvineDistCore
 import GrepvineGossip
 
-/// Serves the requests of `grepvine topology` and `grepvine check`.
-extension Node {
+/// Serves the requests of `grepvine topology` and `grepvine check`. Without a topology, there is no
+/// response.
+extension Rebalancer {
     /// Reports the current topology or, without changing anything, the one that starts `change`.
-    func topologyReport(after change: TopologyChange?) -> Response {
-        answer { (view) throws(Failure) in
+    func report(
+        after change: TopologyChange?, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Response? {
+        do throws(Failure) {
+            guard let view = try currentView(context, replica) else { return nil }
             if let change { return .topologyReport(try view.report(after: change)) }
             var report = view.report(autoJoin: context.configuration.rebalance.autoJoin)
-            report.waiting += bystanders(view)
+            report.waiting += bystanders(view, context)
             return .topologyReport(report)
+        } catch {
+            return .failure(error)
         }
     }
 
-    /// The reasons why the current rebalance cannot proceed; empty if none is known.
-    package var rebalanceObstacles: [String] {
-        guard case .topologyReport(let report) = topologyReport(after: nil) else { return [] }
-        return report.obstacles
-    }
-
-    func stopCheck(of names: [String]) -> Response {
-        answer { (view) throws(Failure) in .stopCheck(reasons: try view.reasonsNotToStop(names)) }
-    }
-
-    private func answer(_ body: (ClusterView) throws(Failure) -> Response) -> Response {
-        guard var view = rebalancer.view(context) else { return .failure(notReadyFailure) }
-        guard !rebalancer.hasLeft else {
-            return .failure(Failure(.notReady, "this node has left the cluster"))
+    func stopCheck(
+        of names: [String], _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Response? {
+        do throws(Failure) {
+            guard let view = try currentView(context, replica) else { return nil }
+            return .stopCheck(reasons: try view.reasonsNotToStop(names))
+        } catch {
+            return .failure(error)
         }
+    }
+
+    private func currentView(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
+        throws(Failure) -> ClusterView?
+    {
+        guard var view = view(context) else { return nil }
+        guard !hasLeft else { throw Failure(.notReady, "this node has left the cluster") }
         // A peer's own report shows a restart sooner than gossip does.
         for peer in context.peers.all where view.reachable.contains(peer.id) {
             if !peer.isReportCurrent || peer.report?.isInSync != true {
@@ -35,11 +43,13 @@ extension Node {
             }
         }
         if !replica.isInSync { view.recovering.insert(context.id) }
-        do throws(Failure) { return try body(view) } catch { return .failure(error) }
+        return view
     }
 
     /// The live nodes that belong to no cluster, and have not asked to join this one.
-    private func bystanders(_ view: ClusterView) -> [TopologyReport.WaitingNode] {
+    private func bystanders(_ view: ClusterView, _ context: borrowing NodeContext)
+        -> [TopologyReport.WaitingNode]
+    {
         let known = Set((view.topology.members + view.candidates).map(\.id))
         return context.gossip.members.filter {
             $0.liveness == .alive && !known.contains($0.id)
