@@ -183,11 +183,11 @@ package struct Node: ~Copyable {
         case .searched(let report): greps.onSearched(report, &context, &replica)
         case .matched(let reports): journalService.record(reports, &context, replica)
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
-        case .credentials(let result): handle(result)
+        case .credentials(let result):
+            if let change = access.handle(result, &context) { propose(change) }
         case .sessionClosed(let session):
-            access.release(session)
+            access.sessionClosed(session)
             context.spans.endRequests(of: session)
-            access.logins.cancel(session)
             greps.closeStreams(of: session, &context)
             feeds.closeStreams(of: session, &context)
             releaseChunkedReads(of: session)
@@ -278,7 +278,7 @@ package struct Node: ~Copyable {
         case .transfersAdvanced: rebalancer.scheduleWake(context)
         case .topologyDecided(let topology): adopt(topology)
         case .accountChangeDecided(let id, let response):
-            handleDecision(onAccountChange: id, response)
+            access.changes.handleDecision(on: id, response, reports: rebalancer.reports, &context)
         case .topologyVerified: recovery.resume(&context, replica)
         case .dataLost:
             recovery.resume(&context, replica)

@@ -53,10 +53,57 @@ struct AccountChangeQueue {
         }
     }
 
-    var pending: [Pending] = []
+    private var queue: [Pending] = []
 
-    static let capacity = 16
-    static let confirmationTimeout = Duration.seconds(2)
+    private static let capacity = 16
+    private static let confirmationTimeout = Duration.seconds(2)
+
+    mutating func append(_ pending: Pending) throws(Failure) {
+        guard queue.count < Self.capacity else {
+            throw ClusterView.refusal("too many changes of users are pending", .overloaded)
+        }
+        queue.append(pending)
+    }
+
+    /// Completes the change that has waited for the task, if there is one, and returns it.
+    mutating func complete(with result: CredentialTask.Result) -> Pending? {
+        guard let index = queue.firstIndex(where: { $0.id == result.id }) else { return nil }
+        queue[index].complete(with: result)
+        return queue[index]
+    }
+
+    /// Starts to wait for confirmations once the council has decided on a change.
+    mutating func handleDecision(
+        on id: UInt64, _ response: Response, reports: [NodeID: RebalanceReport],
+        _ context: inout NodeContext
+    ) {
+        guard let index = queue.firstIndex(where: { $0.id == id }) else { return }
+        guard case .topology(let decided) = response else {
+            return context.reply(response, to: queue.remove(at: index).request)
+        }
+        queue[index].confirmation = (
+            decided.epoch, context.now.instant + Self.confirmationTimeout
+        )
+        confirm(by: reports, &context)
+    }
+
+    /// Answers the changes that every reachable member has applied, or whose time is up.
+    mutating func confirm(by reports: [NodeID: RebalanceReport], _ context: inout NodeContext) {
+        for pending in queue {
+            guard let (epoch, deadline) = pending.confirmation else { continue }
+            let missing = (context.topology?.members.map(\.id) ?? []).filter {
+                $0 != context.id && reports[$0]?.epoch ?? 0 < epoch
+            }
+            guard
+                deadline <= context.now.instant
+                    || !missing.contains(where: { context.isReachable($0) })
+            else { continue }
+            var report = pending.report
+            report.unconfirmed = missing.map { context.name(of: $0) }.sorted()
+            queue.removeAll { $0.id == pending.id }
+            context.reply(.access(report), to: pending.request)
+        }
+    }
 }
 
 extension AccessReport.Entry {

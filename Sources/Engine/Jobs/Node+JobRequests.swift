@@ -34,7 +34,7 @@ extension Node {
             try Self.validate(specification, id: id, restarts: restarts)
             let owner = try sender.owner(of: specification)
             guard context.requireClusterTime(requestID) else { return }
-            audit("create \(specification.kind) job \(id)", by: caller)
+            context.audit("create \(specification.kind) job \(id)", by: caller)
             try fixCutoff(of: specification) { specification, node in
                 let job = Job(id: id, specification, owner: owner, now: node.now.wall)
                 node.create(job, restarts: restarts, by: sender, then: reply)
@@ -42,7 +42,7 @@ extension Node {
         case .list: listJobs(for: sender, then: reply)
         case .show(let id): changeJob(id, for: sender, { _, _ in nil }, then: reply)
         case .cancel(let id):
-            audit("cancel job \(id)", by: caller)
+            context.audit("cancel job \(id)", by: caller)
             changeJob(
                 id, for: sender,
                 { job, now in

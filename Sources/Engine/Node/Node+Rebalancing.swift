@@ -47,7 +47,7 @@ extension Node {
         var flags = recovery.reportFlags(replica)
         if formation.wantsToJoin(context) { flags.insert(.wantsToJoin) }
         rebalancer.wake(reporting: RebalanceReport(flags, context, replica), &context)
-        defer { confirmAccountChanges() }
+        defer { access.changes.confirm(by: rebalancer.reports, &context) }
         guard register.isIdle(context), let next = rebalancer.nextTopology(&context) else { return }
         guard next.epoch != context.epoch + 1 else { return register.propose(next, &context) }
         context.log(.warning, "council-bypassed", ["epoch": .count(Int(clamping: next.epoch))])

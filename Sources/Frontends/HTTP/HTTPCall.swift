@@ -84,7 +84,7 @@ struct HTTPCall {
     mutating func authorize(_ operation: Operation, _ node: inout Node) throws(HTTPProblem) {
         defer { isCounted = true }
         guard let denial = node.authorize(&caller, operation, isRepeated: isCounted) else { return }
-        throw HTTPProblem(node.failure(for: denial, of: caller))
+        throw HTTPProblem(node.access.failure(for: denial, of: caller, node.context))
     }
 
     /// Passes a request to the node, without authorising it. The handler gets the response with the

@@ -194,7 +194,8 @@ struct HTTPIngestHandler: HTTPHandler {
     private func logRejections(_ call: HTTPCall, _ node: inout Node) {
         guard let first = result.errors.first else { return }
         if result.errors.contains(where: { $0.code == IngestError.permissionDenied }) {
-            node.record(.key(template.prefix), of: call.caller, in: "toplevel")
+            node.access.record(
+                .key(template.prefix), of: call.caller, in: "toplevel", &node.context)
         }
         node.context.warn(
             "ingest-rejected",

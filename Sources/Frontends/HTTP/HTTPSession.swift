@@ -247,7 +247,7 @@ extension HTTPSession {
             }
         }
         guard caller.isAuthenticated else {
-            throw HTTPProblem(node.failure(for: .unauthenticated, of: caller))
+            throw HTTPProblem(node.access.failure(for: .unauthenticated, of: caller, node.context))
         }
         (call.caller, isAuthenticated) = (caller, true)
         return true

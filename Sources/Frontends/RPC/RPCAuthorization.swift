@@ -35,7 +35,8 @@ struct RPCAuthorization {
             return login.logIn(&caller, credentials, id, node: &node)
         }
         return caller.isAuthenticated
-            ? .accepted : .refused(node.failure(for: .unauthenticated, of: caller))
+            ? .accepted
+            : .refused(node.access.failure(for: .unauthenticated, of: caller, node.context))
     }
 
     /// Checks a request and limits a grep to the caller's keys. Returns the reason for a refusal.
@@ -60,7 +61,7 @@ struct RPCAuthorization {
             batch.scope = caller.ingestScope
             request = .ingest(batch)
         } else if let action = request.auditedAction {
-            node.audit(action, by: caller)
+            node.context.audit(action, by: caller)
         }
         return nil
     }
@@ -78,7 +79,7 @@ struct RPCAuthorization {
             let operation = request.operation
                 ?? (caller.permissions.isUnrestricted ? Operation(other) : nil)
         else {
-            node.record(.command(other.name), of: caller, in: "toplevel")
+            node.access.record(.command(other.name), of: caller, in: "toplevel", &node.context)
             return AccessDenial.command(other.name).failure(user: caller.name)
         }
         var (timestamp, isRepeated) = (HybridTimestamp(rawValue: clock), false)

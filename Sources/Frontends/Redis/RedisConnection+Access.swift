@@ -166,7 +166,7 @@ extension RedisConnection {
         guard isAudited(node), let rule = spec.access.rule(count: count, argument),
             RESPCommandSpec.needsAudit(rule)
         else { return }
-        node.audit(rule.name, by: caller)
+        node.context.audit(rule.name, by: caller)
     }
 
     /// False for an anonymous client, whose name would say nothing.
