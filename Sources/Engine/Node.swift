@@ -196,8 +196,7 @@ package struct Node: ~Copyable {
             keyspaceQueries.cancelStatistics(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
             pubSub.subscriptions.removeAll(of: session)
-            tracker.close(session, &context)
-            tracker.breakRedirects(to: session, &context)
+            tracker.sessionClosed(session, &context)
         case .resolved(let name, let addresses):
             stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }
         case .seedsDiagnosed(let diagnoses): formation.onSeedsDiagnosed(diagnoses, &context)
@@ -309,11 +308,13 @@ package struct Node: ~Copyable {
         case .readFinished(_, .writeConflict(let id), let outcome):
             writes.handleConflictRead(outcome, of: id, &context, &replica)
         case .readFinished(let key, .trackedGet(let id), let outcome):
-            finishTrackedRead(key, id, outcome)
+            tracker.finishTrackedRead(key, id, outcome, &context, &replica)
         case .readFinished(_, .feed(let id), let outcome):
             feeds.recipient(of: id)?.finishRead(id, outcome, &context)
-        case .trackedWritesBegan(let keys, let session): beginOwnWrites(of: keys, by: session)
-        case .trackedTransactionFinished(let transaction): finish(transaction)
+        case .trackedWritesBegan(let keys, let session):
+            tracker.beginOwnWrites(of: keys, by: session, now: context.now.instant)
+        case .trackedTransactionFinished(let transaction):
+            tracker.finish(transaction, &context, &replica)
         case .readFinished(let key, let purpose, let outcome):
             atomicCommands.handleRead(key, purpose, outcome, &context, &replica)
         case .writeFinished(.readRepair(let repair), let partition, let outcome):

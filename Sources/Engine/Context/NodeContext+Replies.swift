@@ -6,6 +6,18 @@ extension NodeContext {
         replies.add(response, to: id, in: &effects)
     }
 
+    /// Returns the entry that a client's read has found, and counts a hit or a miss.
+    mutating func entry(from outcome: ReadCoordinator.Outcome, mayBeStale: Bool) -> Entry? {
+        guard case .value(let record) = outcome else {
+            metrics.misses += 1
+            return nil
+        }
+        metrics.hits += 1
+        return Entry(
+            value: record.value, contentType: record.contentType, version: record.version,
+            expiry: record.expiry, mayBeStale: mayBeStale)
+    }
+
     /// Whether no effects or replies are waiting for the runtime.
     package var isDrained: Bool { effects.isEmpty && replies.fastPath.isEmpty }
 

@@ -302,7 +302,8 @@ struct ReadPath: ~Copyable {
         }
         switch read.purpose {
         case .get(let request, let others):
-            let response = Response.entry(entry(outcome, read.coordinator.mayBeStale, &context))
+            let response = Response.entry(
+                context.entry(from: outcome, mayBeStale: read.coordinator.mayBeStale))
             if case .value = outcome {
                 context.metrics.hits += UInt64(others.count)
             } else {
@@ -332,19 +333,6 @@ struct ReadPath: ~Copyable {
                     mutation, level: level, .client(request, existed: true),
                     deadline: read.deadline))
         }
-    }
-
-    mutating func entry(
-        _ outcome: ReadCoordinator.Outcome, _ mayBeStale: Bool, _ context: inout NodeContext
-    ) -> Entry? {
-        guard case .value(let record) = outcome else {
-            context.metrics.misses += 1
-            return nil
-        }
-        context.metrics.hits += 1
-        return Entry(
-            value: record.value, contentType: record.contentType, version: record.version,
-            expiry: record.expiry, mayBeStale: mayBeStale)
     }
 }
 

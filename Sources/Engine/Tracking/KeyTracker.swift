@@ -84,8 +84,9 @@ extension KeyTracker {
         hasOutput = true
     }
 
-    /// Notifies the clients whose invalidations were redirected to a connection that has closed.
-    mutating func breakRedirects(to session: UInt64, _ context: inout NodeContext) {
+    /// Forgets a connection, and notifies the clients whose invalidations were redirected to it.
+    mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+        close(session, &context)
         for client in redirects.filter({ $0.value == session }).keys.sorted() {
             context.effects.append(.invalidation(.redirectBroken(session), to: client))
         }

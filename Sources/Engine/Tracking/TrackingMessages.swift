@@ -1,22 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// The result of a read, without the value: a version, and whether the key had a value.
-struct KeyState: Hashable {
-    /// The version of the value or tombstone; `.zero` if there was neither.
-    var version: Version
-    var exists: Bool
-}
-
-/// A key and one of its states.
-struct VersionedKey: Hashable {
-    var key: Key
-    var state: KeyState
-
-    /// The encoded size in bytes.
-    var size: Int { key.bytes.count + 19 }
-}
-
 /// A message from a tracker to an owner: the keys that its clients hold, and its heartbeat.
 struct TrackMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.track
