@@ -151,7 +151,7 @@ extension Client {
         _ name: Key, _ holder: String, _ ttl: Duration, until deadline: Instant
     ) async throws -> (GrepvineLease, Instant) {
         let command = AtomicCommand("set", holder, "NX", "PX", "\(max(1, ttl.wholeMilliseconds))")
-        var backoff = Duration.milliseconds(10)
+        var backoff = Backoff(from: .milliseconds(10), to: .milliseconds(500))
         var refusal: Failure?
         while true {
             try Task.checkCancellation()
@@ -166,12 +166,12 @@ extension Client {
                 throw failure
             }
             let failure = if let refusal { refusal } else { await self.refusal(ofLease: name) }
-            guard failure.isRetryable, SystemClock.instant() + backoff < deadline else {
+            let delay = backoff.next().jittered(by: 0.25)
+            guard failure.isRetryable, SystemClock.instant() + delay < deadline else {
                 throw failure
             }
             refusal = failure
-            try await Task.sleep(for: backoff)
-            backoff = min(backoff * 2, .milliseconds(500))
+            try await Task.sleep(for: delay)
         }
     }
 

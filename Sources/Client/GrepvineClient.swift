@@ -193,8 +193,8 @@ extension Client {
 
     /// Sleeps for a random time of up to 2^`exponent` milliseconds, and at most 512 milliseconds.
     func backOff(_ exponent: Int) async throws {
-        let delay = Duration.microseconds(Int.random(in: 0...1000 << min(exponent, 9)))
-        try await Task.sleep(for: delay)
+        let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(512))
+        try await Task.sleep(for: backoff.delay(doublings: exponent).jittered(by: 1))
     }
 
     /// Queues a request for the dispatcher without waiting. `awaitReply(to:)` returns the reply.

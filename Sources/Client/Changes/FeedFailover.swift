@@ -5,9 +5,6 @@ import GrepvineDistCore
 struct FeedFailover {
     /// The number of attempts to open a feed that no node has served yet.
     private static let maxInitialAttempts = 3
-    /// The time for which a node may report missing partitions before the reader tries another. It
-    /// doubles with each move, because all nodes may lack the same partitions.
-    private static let missingTimeouts = Duration.seconds(3)...Duration.seconds(60)
     /// The minimum duration of an outage that is reported to the caller.
     private static let reportedOutage = Duration.seconds(1)
 
@@ -19,7 +16,9 @@ struct FeedFailover {
     private var hasOpened = false
     private var outage: (start: Instant, isReported: Bool)?
     private var missingSince: Instant?
-    private var missingTimeout = Self.missingTimeouts.lowerBound
+    /// The time for which a node may report missing partitions before the reader tries another. It
+    /// doubles with each move, because all nodes may lack the same partitions.
+    private var missingTimeout = Backoff(from: .seconds(3), to: .seconds(60))
 
     init(retryFor: Duration) { self.retryFor = retryFor }
 
@@ -31,13 +30,15 @@ struct FeedFailover {
         missingSince = batch.missingPartitions > 0 ? missingSince ?? now : nil
         guard !isFirst || !batch.events.isEmpty else { return }
         (failures, outage) = (0, nil)
-        if missingSince == nil { (avoided, missingTimeout) = ([], Self.missingTimeouts.lowerBound) }
+        guard missingSince == nil else { return }
+        avoided = []
+        missingTimeout.reset()
     }
 
     /// Returns whether to leave `node` because it keeps reporting missing partitions.
     mutating func leaves(_ node: Address, at now: Instant) -> Bool {
-        guard let missingSince, now - missingSince >= missingTimeout else { return false }
-        missingTimeout = min(missingTimeout * 2, Self.missingTimeouts.upperBound)
+        guard let missingSince, now - missingSince >= missingTimeout.current else { return false }
+        _ = missingTimeout.next()
         avoided.append(node)
         return true
     }

@@ -198,11 +198,8 @@ extension ClientEventLoop {
     }
 
     private func backoff(_ failures: Int) -> Duration {
-        let doublings = min(failures - 1, 20)
-        let full = min(
-            configuration.maxBackoff, configuration.minBackoff * (1 << doublings))
-        let half = full.wholeNanoseconds / 2
-        return .nanoseconds(half + Int64.random(in: 0...max(half, 0), using: &random))
+        Backoff(from: configuration.minBackoff, to: configuration.maxBackoff)
+            .delay(doublings: failures - 1).jittered(by: 0.5, using: &random)
     }
 
     static let wrongPortAdvice = "this is not its RPC port (--port, 7946 by default)"

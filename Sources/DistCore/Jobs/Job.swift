@@ -149,7 +149,7 @@ package struct Job: Hashable, Sendable {
     }
 
     private static func delay(after failures: Int) -> Duration {
-        .seconds(min(30, 1 << min(failures, 5)))
+        Backoff(from: .seconds(1), to: .seconds(30)).delay(doublings: failures)
     }
 
     private static func truncated(_ text: String, to length: Int) -> String {

@@ -320,7 +320,8 @@ extension AtomicCommandCoordinator {
         (queue.needsPromise, queue.isBackingOff) = (true, true)
         queue.conflicts += 1
         requeueRound(key)
-        let maxDelay = Int64(1) << Int64(min(queue.conflicts, 6))
+        let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
+        let maxDelay = backoff.delay(doublings: queue.conflicts).wholeMilliseconds
         let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
         context.schedule(.atomicCommandRetry(key), after: .milliseconds(1 + delay))
     }

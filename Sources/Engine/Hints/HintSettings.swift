@@ -13,9 +13,6 @@ public struct NodeHintSettings: Sendable {
     /// Maximum number and size of unacknowledged hints per owner during replay.
     package static let maxInFlight = 128
     package static let maxInFlightBytes = 1 << 20
-    /// Bounds of the replay backoff after a rejection or timeout. The backoff doubles each time.
-    package static let minBackoff = Duration.seconds(1)
-    package static let maxBackoff = Duration.seconds(30)
 
     /// Creates settings with the default values.
     public init() {}

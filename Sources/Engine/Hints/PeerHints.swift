@@ -38,7 +38,7 @@ struct PeerHints {
     var isNotified = true
     /// Replay is paused until this time.
     private(set) var resumeAt = Instant.start
-    private var backoffInterval = HintSettings.minBackoff
+    private var backoff = Backoff(from: .seconds(1), to: .seconds(30))
     var counts = Counts()
 
     /// - Parameter seed: The seed for hashing keys.
@@ -98,7 +98,7 @@ struct PeerHints {
     mutating func resetAfterConnect() {
         overflowed = PartitionSet()
         resumeAt = .start
-        backoffInterval = HintSettings.minBackoff
+        backoff.reset()
     }
 
     /// The partition whose queued hints use the most memory.
@@ -178,7 +178,7 @@ struct PeerHints {
         guard let entry = inFlight.removeValue(forKey: requestID) else { return }
         inFlightBytes -= entry.hint.record.count
         counts.replayed += 1
-        backoffInterval = HintSettings.minBackoff
+        backoff.reset()
         // The owner has replied to every hint, so it has also received the earlier message that
         // listed the partitions in which it missed writes.
         if count == 0, isNotified { missed = PartitionSet() }
@@ -198,7 +198,6 @@ struct PeerHints {
 
     mutating func backOff(now: Instant) {
         guard resumeAt <= now else { return }
-        resumeAt = now + backoffInterval
-        backoffInterval = min(backoffInterval * 2, HintSettings.maxBackoff)
+        resumeAt = now + backoff.next()
     }
 }

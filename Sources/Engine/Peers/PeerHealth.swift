@@ -9,8 +9,6 @@ import GrepvineGossip
 package struct PeerHealth: Hashable, Sendable {
     /// Number of consecutive timeouts that open the breaker.
     static let failureThreshold = 3
-    static let minBackoff = Duration.milliseconds(500)
-    static let maxBackoff = Duration.seconds(10)
 
     /// Moving average of the reply latency; nil before the first reply.
     package private(set) var latency: Duration?
@@ -21,7 +19,7 @@ package struct PeerHealth: Hashable, Sendable {
     private var latencyBucket = Self.minLatencyBucket
     private static let minLatencyBucket = 10
     private var consecutiveTimeouts = 0
-    private var backoff = Self.minBackoff
+    private var backoff = Backoff(from: .milliseconds(500), to: .seconds(10))
     private var openUntil: Instant?
     /// Whether the peer sends nothing at all, not even the reply to a time request. It then gets no
     /// trial requests.
@@ -45,7 +43,7 @@ package struct PeerHealth: Hashable, Sendable {
         latencyBucket = max(Self.minLatencyBucket, 63 - microseconds.leadingZeroBitCount)
         tail.record(time)
         consecutiveTimeouts = 0
-        backoff = Self.minBackoff
+        backoff.reset()
         openUntil = nil
     }
 
@@ -56,8 +54,7 @@ package struct PeerHealth: Hashable, Sendable {
         guard consecutiveTimeouts >= Self.failureThreshold, !isBackingOff(at: now) else {
             return false
         }
-        openUntil = now + backoff
-        backoff = min(backoff * 2, Self.maxBackoff)
+        openUntil = now + backoff.next()
         return true
     }
 

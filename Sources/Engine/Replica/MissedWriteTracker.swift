@@ -19,10 +19,7 @@ struct MissedWriteTracker {
 
     /// The time of the next comparison with the other owners, and the backoff after it.
     private var nextComparison = Instant.start
-    private var backoff = Self.minBackoff
-
-    private static let minBackoff = Duration.milliseconds(200)
-    private static let maxBackoff = Duration.seconds(600)
+    private var backoff = Backoff(from: .milliseconds(200), to: .seconds(600))
 
     var count: Int { gaps.count }
 
@@ -34,7 +31,10 @@ struct MissedWriteTracker {
     }
 
     /// Makes a comparison due immediately and resets the backoff.
-    mutating func compareSoon() { (nextComparison, backoff) = (.start, Self.minBackoff) }
+    mutating func compareSoon() {
+        nextComparison = .start
+        backoff.reset()
+    }
 
     /// Records that this replica has everything that `owner` had at `time`.
     ///
@@ -59,8 +59,7 @@ struct MissedWriteTracker {
     /// Returns true if a comparison with the other owners is due, and schedules the next one.
     mutating func takeDueComparison(now: Instant) -> Bool {
         guard !gaps.isEmpty, nextComparison <= now else { return false }
-        nextComparison = now + backoff
-        backoff = min(backoff * 2, Self.maxBackoff)
+        nextComparison = now + backoff.next()
         return true
     }
 }

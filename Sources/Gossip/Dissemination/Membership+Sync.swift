@@ -156,7 +156,8 @@ extension Membership {
             dissemination.isEmpty || pulls.nextSync + configuration.probeInterval * 4 <= now
         else { return }
         pulls.nextSync = now + pulls.syncDelay
-        pulls.syncDelay = min(pulls.syncDelay * 2, configuration.maxDeadProbeDelay)
+        let backoff = Backoff(from: pulls.syncDelay, to: configuration.maxDeadProbeDelay)
+        pulls.syncDelay = backoff.delay(doublings: 1)
         if links.contains(origin.id) {
             startSync(with: origin.id, into: &effects)
         } else {

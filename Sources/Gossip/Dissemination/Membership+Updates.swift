@@ -79,7 +79,7 @@ extension Membership {
             effects.append(.rejected(.tableFull(update.id, from: origin.address)))
             return
         }
-        let retry = Backoff(first: now, delay: configuration.minDeadProbeDelay)
+        let retry = RetrySchedule(first: now, delay: configuration.minDeadProbeDelay)
         insert(MemberRecord(update, now: now, retry: retry))
         guard let index = table.index(of: update.id) else { return }
         _ = updateSuspicion(update, at: index, isNew: true, now: now)
@@ -123,7 +123,7 @@ extension Membership {
     ) {
         let peer = table.peers[index]
         guard peer.liveness != old else { return }
-        let retry = Backoff(
+        let retry = RetrySchedule(
             first: now + configuration.minDeadProbeDelay, delay: configuration.minDeadProbeDelay)
         table.update(index) {
             $0.since = now

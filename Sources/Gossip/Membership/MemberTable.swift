@@ -18,11 +18,11 @@ struct MemberRecord: Sendable {
     /// larger than its requests (rule S6).
     var verifiedAddress: Address?
     /// The backoff between probes while the member is dead (rule S3).
-    var retry: Backoff
+    var retry: RetrySchedule
     /// Whether the member is in the topology, and so is never removed from the table.
     var isPinned = false
 
-    init(_ makeUpdate: MembershipUpdate, now: Instant, retry: Backoff) {
+    init(_ makeUpdate: MembershipUpdate, now: Instant, retry: RetrySchedule) {
         id = makeUpdate.id
         name = makeUpdate.name
         address = makeUpdate.address

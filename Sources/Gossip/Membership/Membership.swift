@@ -97,7 +97,8 @@ package struct Membership: Sendable {
             id: id, name: name, address: address,
             state: MemberState(bootEpoch: identity.bootEpoch, incarnation: 0, liveness: .alive),
             versionedMetadata: VersionedMetadata(version: 1, metadata: metadata))
-        table.insert(MemberRecord(update, now: .start, retry: Backoff(first: .start, delay: .zero)))
+        table.insert(
+            MemberRecord(update, now: .start, retry: RetrySchedule(first: .start, delay: .zero)))
     }
 
     /// Contacts the seeds and starts probing.
@@ -192,7 +193,7 @@ package struct Membership: Sendable {
             // Stagger the first probes of the restored members at 50 per second. In a large
             // cluster, gossip reports on most of them before their probe is due.
             let first = now + .milliseconds(20) * position
-            let retry = Backoff(first: first, delay: configuration.minDeadProbeDelay)
+            let retry = RetrySchedule(first: first, delay: configuration.minDeadProbeDelay)
             insert(MemberRecord(update, now: now, retry: retry))
             if update.state.liveness.isLive { probing.add(update.id, &random) }
         }

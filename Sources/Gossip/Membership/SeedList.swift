@@ -73,7 +73,7 @@ struct SeedList: Sendable {
 
     mutating func markContacted(_ index: Int, now: Instant, maxDelay: Duration) {
         if seeds[index].lastSent != nil {
-            seeds[index].delay = min(seeds[index].delay * 2, maxDelay)
+            seeds[index].delay = Backoff(from: seeds[index].delay, to: maxDelay).delay(doublings: 1)
         }
         seeds[index].lastSent = now
     }

@@ -36,9 +36,9 @@ struct PeerLink {
     /// is found quickly and a dead one costs little.
     mutating func recordFailure(now: Instant) {
         session = nil
+        let delay = Backoff(from: .milliseconds(50), to: .seconds(1)).delay(doublings: failures)
         failures += 1
-        let backoff = Duration.milliseconds(min(1000, 50 << min(failures - 1, 5)))
-        deadline = max(lastAttempt + backoff, now + .milliseconds(50))
+        deadline = max(lastAttempt + delay.jittered(by: 0.25), now + .milliseconds(50))
     }
 
     /// Returns the address for the next attempt, or nil if the host name must be looked up. DNS may

@@ -68,8 +68,8 @@ extension Simulator {
         drive(machine.index) { $0.handle(.linkDown(peer), at: $1) }
         let failures = min(process.links[peer]?.failures ?? 0, 5)
         process.links[peer]?.failures = failures + 1
-        scheduleConnect(
-            peer, machine, process, after: delay + min(1000, 50 << Int64(failures)) * 1_000_000)
+        let pause = Backoff(from: .milliseconds(50), to: .seconds(1)).delay(doublings: failures)
+        scheduleConnect(peer, machine, process, after: delay + pause.wholeNanoseconds)
     }
 
     func receive(_ bytes: [UInt8], on connection: SimulatedConnection, toCallee: Bool) {

@@ -10,7 +10,6 @@ struct RestoreWriter {
     /// The part size of each attempt to upload a collection. Smaller parts get through a slow link
     /// within the node's time limit for one command.
     private static let partSizes = [8 << 20, 2 << 20, 512 << 10, 128 << 10]
-    private static let maxAttemptsPerPart = 5
 
     let client: Client
     let level: Consistency?
@@ -89,22 +88,13 @@ struct RestoreWriter {
     /// Sends one part and returns its checkpoint. Only a part that was certainly not applied is
     /// sent again.
     private func send(_ part: AtomicCommand, on key: Key) async throws(Failure) -> Int64 {
-        var attempt = 1
-        while true {
-            do throws(Failure) {
-                let reply = try await Failure.catching {
-                    try await client.execute(part, on: key, nil)
-                }.reply
-                if case .integer(let checkpoint) = reply { return checkpoint }
-                break
-            } catch {
-                guard error.isRetryable, error.isDefinite, error.code != .timedOut,
-                    attempt < Self.maxAttemptsPerPart, !Task.isCancelled
-                else { throw error }
-            }
-            try? await Task.sleep(for: .milliseconds(50 << attempt))
-            attempt += 1
+        func isTransient(_ failure: Failure) -> Bool {
+            failure.isRetryable && failure.isDefinite && failure.code != .timedOut
         }
+        let reply = try await RetryPolicy.run(attempts: 5, while: isTransient) {
+            try await client.execute(part, on: key, nil).reply
+        }
+        if case .integer(let checkpoint) = reply { return checkpoint }
         throw Failure(.conflict, "the collection was changed while it was being restored")
     }
 }

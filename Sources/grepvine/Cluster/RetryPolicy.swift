@@ -12,7 +12,7 @@ struct RetryPolicy: Sendable {
     /// Runs `attempt` until it succeeds, and throws its last failure otherwise.
     func run<Value>(_ attempt: () async throws(Failure) -> Value) async throws(Failure) -> Value {
         var deadline: Instant?
-        var count = 0
+        var backoff = Backoff(from: .milliseconds(40), to: .milliseconds(1280))
         while true {
             do {
                 return try await attempt()
@@ -24,9 +24,23 @@ struct RetryPolicy: Sendable {
                     throw error
                 }
             }
-            let longest = 40 << min(count, 5)
-            try? await Task.sleep(for: .milliseconds(Int.random(in: longest / 2...longest)))
-            count += 1
+            try? await Task.sleep(for: backoff.next().jittered(by: 0.5))
         }
+    }
+
+    /// Runs `attempt` up to `attempts` times, while it fails in a way that `isTransient` accepts.
+    static func run<Value>(
+        attempts: Int, while isTransient: (Failure) -> Bool, _ attempt: () async throws -> Value
+    ) async throws(Failure) -> Value {
+        var backoff = Backoff(from: .milliseconds(100), to: .seconds(2))
+        for _ in 1..<attempts {
+            do throws(Failure) {
+                return try await Failure.catching { try await attempt() }
+            } catch {
+                guard isTransient(error), !Task.isCancelled else { throw error }
+            }
+            try? await Task.sleep(for: backoff.next())
+        }
+        return try await Failure.catching { try await attempt() }
     }
 }

@@ -55,8 +55,8 @@ final class BatchSender: @unchecked Sendable {
     private func ingest(_ documents: DocumentBuffer) async throws(Failure) -> IngestResult {
         var batch = template
         batch.documents = documents
-        var timeout = client.configuration.timeout
-        let maxTimeout = timeout * 8
+        let firstTimeout = client.configuration.timeout
+        var timeout = Backoff(from: firstTimeout, to: firstTimeout * 8)
         // Every attempt writes the same keys in the same order, so their counts do not add up.
         var (stored, attempted) = (0, 0)
         defer { addToTotals(stored: stored, of: attempted) }
@@ -65,7 +65,7 @@ final class BatchSender: @unchecked Sendable {
             defer { adjustWindow(latency: SystemClock.instant() - start) }
             var hasCounts = false
             do throws(Failure) {
-                let result = try await client.ingest(batch, at: node, timeout: timeout)
+                let result = try await client.ingest(batch, at: node, timeout: timeout.current)
                 hasCounts = true
                 stored = max(stored, result.stored)
                 attempted = max(attempted, result.stored + result.unconfirmed)
@@ -74,7 +74,7 @@ final class BatchSender: @unchecked Sendable {
                 return result
             } catch {
                 if !hasCounts, !error.isDefinite { attempted = documents.count }
-                if error.code == .timedOut { timeout = min(timeout * 2, maxTimeout) }
+                if error.code == .timedOut { _ = timeout.next() }
                 let end = SystemClock.instant() + Self.avoidance
                 if let node { lock.withLock { avoidedUntil[node] = end } }
                 throw error

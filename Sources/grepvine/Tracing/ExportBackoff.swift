@@ -8,8 +8,8 @@ struct ExportBackoff {
     static let maxRetryAfter = Duration.seconds(300)
 
     private var random: SeededGenerator
-    /// The number of consecutive attempts, of any request, that found the collector unavailable.
-    private var failures = 0
+    /// Grows with consecutive attempts, of any request, that found the collector unavailable.
+    private var backoff = Backoff(from: .seconds(1), to: .seconds(16))
 
     init(seed: UInt64) { random = SeededGenerator(seed: seed) }
 
@@ -20,13 +20,11 @@ struct ExportBackoff {
         -> (pause: Duration, retries: Bool)
     {
         guard case .unavailable(_, let retryAfter) = result else {
-            failures = 0
+            backoff.reset()
             return (.zero, false)
         }
-        let longest = 1000 << min(failures, 4)
-        failures += 1
-        let backoff = Duration.milliseconds(Int.random(in: longest / 2...longest, using: &random))
-        let pause = max(backoff, min(retryAfter, Self.maxRetryAfter))
+        let delay = backoff.next().jittered(by: 0.5, using: &random)
+        let pause = max(delay, min(retryAfter, Self.maxRetryAfter))
         return (pause, elapsed + pause <= Self.retryLimit)
     }
 }

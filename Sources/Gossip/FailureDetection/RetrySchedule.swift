@@ -1,8 +1,7 @@
 import GrepvineDistCore
 
-/// Exponential backoff with an upper limit. Each delay is shortened by a random jitter of up to 25%
-/// so that nodes do not retry in lockstep.
-struct Backoff: Hashable, Sendable {
+/// The times at which a dead member is probed: exponential backoff with up to 25% jitter.
+struct RetrySchedule: Hashable, Sendable {
     private(set) var next: Instant
     private var delay: Duration
 
@@ -13,9 +12,9 @@ struct Backoff: Hashable, Sendable {
 
     mutating func advance(from now: Instant, upTo limit: Duration, _ random: inout SeededGenerator)
     {
-        let wait = min(delay, limit)
-        next = now + (wait - wait * Double.random(in: 0..<0.25, using: &random))
-        delay = min(delay * 2, limit)
+        var backoff = Backoff(from: delay, to: limit)
+        next = now + backoff.next().jittered(by: 0.25, using: &random)
+        delay = backoff.current
     }
 
     /// Reschedules the next attempt to the time `limit` if it would otherwise be later.
