@@ -76,23 +76,37 @@ struct LoadTests {
     }
 
     @Test("documents in flight are limited by count and bytes, but one is always allowed")
-    func window() {
-        let sizes = [InFlightFileLimiter.maxBytes * 2, 5 << 20, 3 << 20, 1, 1, 1]
-        let files = sizes.map { DocumentFile(path: [], size: $0) }
-        var window = InFlightFileLimiter(files, limit: 3)
-        func take() -> [Int] {
-            var taken: [Int] = []
-            while let file = window.next() { taken.append(file.size) }
-            return taken
+    func window() async {
+        // An item that does not fit has been taken, but waits.
+        let cases: [(sizes: [Int], taken: Int)] = [
+            ([UploadWindow.maxBytes * 2, 1, 1], 2), ([5 << 20, 4 << 20, 1], 2),
+            ([5 << 20, 3 << 20, 1, 1], 3), ([1, 1, 1, 1, 1], 3),
+        ]
+        for (sizes, taken) in cases {
+            let run = await Self.upload(sizes, continues: true)
+            #expect(run.count == sizes.count && run.first == taken)
         }
-        #expect(take() == [sizes[0]])
-        window.complete(files[0])
-        #expect(take() == [5 << 20, 3 << 20])
-        window.complete(files[1])
-        #expect(take() == [1, 1])
-        window.complete(files[2])
-        #expect(take() == [1])
-        #expect(take() == [])
+    }
+
+    @Test("after an abort no upload starts, and those in flight are still reported")
+    func abortedWindow() async {
+        #expect(await Self.upload([1, 1, 1, 1, 1], continues: false) == [3, 3, 3])
+        #expect(await Self.upload([5 << 20, 3 << 20, 1], continues: false) == [3, 3])
+    }
+
+    /// Returns how many items a window of three had taken at each completion.
+    private static func upload(_ sizes: [Int], continues: Bool) async -> [Int] {
+        var pending = sizes[...]
+        var taken: [Int] = []
+        await UploadWindow(maxCount: 3).run { () -> (Int, Int)? in
+            pending.popFirst().map { ($0, $0) }
+        } upload: { size in
+            size
+        } completed: { _, _ in
+            taken.append(sizes.count - pending.count)
+            return continues
+        }
+        return taken
     }
 
     private static func report(

@@ -64,8 +64,6 @@ extension Client {
 /// One run of `restore`: writes a backup's records concurrently, shows progress and prints a
 /// summary.
 private struct RestoreRun {
-    private static let maxKeys = 256
-    private static let maxBytes = 8 << 20
     /// The number of keys that could not be written that are named on standard error.
     private static let maxNamedFailures = 20
 
@@ -135,51 +133,47 @@ private struct RestoreRun {
         guard let file else { return }
         var records = file.records.records
         let writer = RestoreWriter(client: client, level: level)
-        try await withThrowingTaskGroup(of: (key: Key, size: Int, failure: Failure?).self) {
-            group in
-            var (inFlight, bytes) = (0, 0)
-            var isExhausted = false
-            while !isExhausted || inFlight > 0 {
-                while !isExhausted,
-                    inFlight == 0 || inFlight < Self.maxKeys && bytes < Self.maxBytes
-                {
-                    guard let record = records.next()?.record else {
-                        isExhausted = true
-                        break
-                    }
-                    guard selector.admits(record.key.bytes) else {
-                        unselected += 1
-                        continue
-                    }
-                    let stored = StoredValue(
-                        recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
-                    guard let value = stored.unexpired(at: SystemClock.now().wall) else {
-                        expired += 1
-                        continue
-                    }
-                    let (key, size) = (record.key, record.value.count)
-                    inFlight += 1
-                    bytes += size
-                    group.addTask { await (key, size, writer.failure(writing: value, to: key)) }
-                }
-                guard let (key, size, failure) = try await group.next() else { continue }
-                inFlight -= 1
-                bytes -= size
-                if let failure {
-                    try recordFailure(failure, of: key)
-                } else {
-                    progress.add(bytes: size)
-                }
-                console.showProgress(&progress)
+        var abortError: CommandError?
+        await UploadWindow().run { () -> ((key: Key, value: StoredValue, size: Int), Int)? in
+            while let record = records.next()?.record {
+                guard let value = valueToRestore(record) else { continue }
+                return ((record.key, value, record.value.count), record.value.count)
             }
+            return nil
+        } upload: { item in
+            await writer.failure(writing: item.value, to: item.key)
+        } completed: { item, failure in
+            if failure == nil { progress.add(bytes: item.size) }
+            if let failure, abortError == nil {
+                let error = cluster.commandError(failure)
+                // If no node is reachable, the remaining writes would fail too.
+                if error.code == .unreachable {
+                    abortError = error
+                } else {
+                    report(error, item.key)
+                }
+            }
+            console.showProgress(&progress)
+            return abortError == nil
         }
+        if let abortError { throw abortError }
     }
 
-    /// Counts a failed write. Throws if no node is reachable, since the remaining writes would fail
-    /// too.
-    private mutating func recordFailure(_ failure: Failure, of key: Key) throws {
-        let commandError = cluster.commandError(failure)
-        guard commandError.code != .unreachable else { throw commandError }
+    /// Returns a record's value, or counts the record as unselected or expired.
+    private mutating func valueToRestore(_ record: Record) -> StoredValue? {
+        guard selector.admits(record.key.bytes) else {
+            unselected += 1
+            return nil
+        }
+        let stored = StoredValue(
+            recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
+        let value = stored.unexpired(at: SystemClock.now().wall)
+        if value == nil { expired += 1 }
+        return value
+    }
+
+    /// Counts a failed write, and names the first few keys.
+    private mutating func report(_ commandError: CommandError, _ key: Key) {
         failedWrites += 1
         guard failedWrites <= Self.maxNamedFailures else { return }
         console.errors.write(progress.clearLineSequence)

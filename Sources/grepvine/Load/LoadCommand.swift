@@ -64,25 +64,20 @@ struct LoadRun {
             "files", total: walk.files.count, totalBytes: walk.totalBytes,
             isTerminal: console.errors.isTerminal, start: start)
         var report = LoadReport(walk)
-        await withTaskGroup(of: (DocumentFile, Outcome).self) { group in
-            var window = InFlightFileLimiter(walk.files, limit: maxDocuments)
-            while report.abortError == nil {
-                while let file = window.next() {
-                    group.addTask { (file, await store(file, client)) }
-                }
-                guard let (file, outcome) = await group.next() else { break }
-                window.complete(file)
-                report.add(outcome)
-                if case .stored(let bytes) = outcome { progress.add(bytes: bytes) }
-                console.showProgress(&progress)
+        var files = walk.files.makeIterator()
+        await UploadWindow(maxCount: maxDocuments).run { () -> (DocumentFile, Int)? in
+            files.next().map { ($0, $0.size) }
+        } upload: { file in
+            await store(file, client)
+        } completed: { _, outcome in
+            if case .stored(let bytes) = outcome {
+                progress.add(bytes: bytes)
+            } else if report.abortError != nil {
+                return false
             }
-            group.cancelAll()
-            for await (_, outcome) in group {
-                if case .stored(let bytes) = outcome {
-                    report.add(outcome)
-                    progress.add(bytes: bytes)
-                }
-            }
+            report.add(outcome)
+            console.showProgress(&progress)
+            return report.abortError == nil
         }
         console.errors.write(progress.clearLineSequence)
         for line in report.lines { console.printMessage(line) }
@@ -128,27 +123,14 @@ struct LoadRun {
 }
 
 extension Client {
-    private static let maxAttempts = 6
-
     /// Sets a value, retrying transient errors with exponential backoff. Retrying is safe because
     /// it writes the same bytes.
     func setWithRetries(
         _ key: Key, _ bytes: [UInt8], _ type: ContentType, expiration: Expiration = .never,
         at level: Consistency?
     ) async throws(Failure) {
-        for attempt in 1... {
-            do throws(Failure) {
-                _ = try await Failure.catching {
-                    try await set(
-                        key, bytes, contentType: type, expiration: expiration, consistency: level)
-                }
-                return
-            } catch {
-                guard error.isRetryable, attempt < Self.maxAttempts, !Task.isCancelled else {
-                    throw error
-                }
-            }
-            try? await Task.sleep(for: .milliseconds(50 << attempt))
+        _ = try await RetryPolicy.run(attempts: 6, while: \.isRetryable) {
+            try await set(key, bytes, contentType: type, expiration: expiration, consistency: level)
         }
     }
 }

@@ -19,32 +19,27 @@ struct MigrationWriter: Sendable {
         case check(maxValueSize: Int)
     }
 
-    /// The maximum number of keys in flight.
-    private static let window = 256
-
     let options: MigrationOptions
     let mode: Mode
 
     /// Returns the outcomes of a batch, in no particular order. After an outcome that is `failed`,
     /// the keys that were not yet started get the same one.
     func write(_ batch: [SourceKey]) async -> [(key: SourceKey, outcome: Outcome)] {
-        await withTaskGroup(of: (key: SourceKey, outcome: Outcome).self) { group in
-            var outcomes: [(key: SourceKey, outcome: Outcome)] = []
-            var failure: Failure?
-            for (index, key) in batch.enumerated() {
-                if index >= Self.window, failure == nil, let done = await group.next() {
-                    if case .failed(let cause) = done.outcome { failure = cause }
-                    outcomes.append(done)
-                }
-                if let failure {
-                    outcomes.append((key, .failed(failure)))
-                } else {
-                    group.addTask { await (key, write(key)) }
-                }
-            }
-            for await done in group { outcomes.append(done) }
-            return outcomes
+        var pending = batch[...]
+        var outcomes: [(key: SourceKey, outcome: Outcome)] = []
+        var failure: Outcome?
+        await UploadWindow().run { () -> (SourceKey, Int)? in
+            // Only the number of keys in flight is limited, not their size.
+            failure == nil ? pending.popFirst().map { ($0, 0) } : nil
+        } upload: { key in
+            await write(key)
+        } completed: { key, outcome in
+            if case .failed = outcome, failure == nil { failure = outcome }
+            outcomes.append((key, outcome))
+            return true
         }
+        if let failure { outcomes += pending.map { (key: $0, outcome: failure) } }
+        return outcomes
     }
 
     private func write(_ source: SourceKey) async -> Outcome {
