@@ -20,7 +20,7 @@ extension Node {
         clockSync.requestTime(from: peer, &context)
         keyring.sendState(to: peer, &context)
         pubSub.announceInterest(to: peer, &context)
-        announceJobs(to: peer)
+        jobs.linkUp(peer, &context)
         context.gossip.linkChanged(to: peer, isUp: true, now: context.now.instant)
         if context.topology == nil {
             formation.pullNewerTopology(&context)

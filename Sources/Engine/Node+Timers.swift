@@ -10,7 +10,7 @@ extension Node {
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
         next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
-        next = min(next, min(nextJobStep, atomicCommands.forwarded.nextCheck))
+        next = min(next, min(jobs.nextWake(context), atomicCommands.forwarded.nextCheck))
         next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
         next = min(next, journalService.nextStep(now: context.now.instant))
         next = min(next, min(recovery.moves.resumeAt, rebalancer.nextWake))
@@ -47,7 +47,7 @@ extension Node {
             recovery.advanceMoves(&context, &replica)
         }
         if rebalancer.nextWake <= context.now.instant { stepRebalance() }
-        if nextJobStep <= context.now.instant { stepJobs() }
+        if jobs.nextWake(context) <= context.now.instant { stepJobs() }
         if journalService.nextStep(now: context.now.instant) <= context.now.instant {
             journalService.step(&context, replica)
             dispatchEvents()
@@ -72,7 +72,7 @@ extension Node {
             atomicCommands.recoverFromSilentProposers(&context, &replica)
             access.tick(&context)
             context.tickSpans()
-            tickJobs()
+            jobs.tick(context, replica)
             handoff.tick(&context)
             dispatchEvents()
             replica.checkIsolation(context)

@@ -192,7 +192,7 @@ package struct Node: ~Copyable {
             feeds.closeStreams(of: session, &context)
             releaseChunkedReads(of: session)
             cancelWaitingReads(of: session)
-            cancelIngest(of: session)
+            ingest.sessionClosed(session)
             keyspaceQueries.cancelStatistics(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
             pubSub.subscriptions.removeAll(of: session)
@@ -323,7 +323,8 @@ package struct Node: ~Copyable {
             atomicCommands.handleWrite(purpose, outcome, &context, &replica)
         case .rewriteNeeded(let key):
             atomicCommands.rewriteUnchanged(key, requester: .none, &context, &replica)
-        case .rewritten(let rewrite): announce(rewrite)
+        case .rewritten(let version, let original):
+            jobs.announce(RewriteTable.Rewrite(version: version, original: original), &context)
         case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):
             pubSub.publish(payload, to: channel, nil, &context)

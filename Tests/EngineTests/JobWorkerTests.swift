@@ -218,7 +218,7 @@ struct JobWorkerTests {
         _ = try report(creation())
         _ = try finish()
         let numbers = (1..<JobCoordinator.maxPendingRequests).map { UInt64.max - UInt64($0) }
-        for number in numbers { node.test.node.jobs.continuations[number] = { _, _ in } }
+        for number in numbers { node.test.node.jobs.continuations[number] = { _, _, _ in } }
         #expect(try node.admin.failure(of: .job(.list)) == .overloaded)
         for number in numbers { node.test.node.jobs.continuations[number] = nil }
         #expect(try report(.list).jobs.count == 1)

@@ -178,7 +178,7 @@ extension AtomicCommandCoordinator {
         }
         guard !restartIfRevoked(round, of: queue, &context, &replica) else { return }
         if !result.hasChanged, result.after != nil {
-            context.events.append(.rewritten(.init(version: ballot, original: result.version)))
+            context.events.append(.rewritten(version: ballot, original: result.version))
         }
         round.admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
         write(result.after, replacing: result.before, on: key, under: ballot, &context)

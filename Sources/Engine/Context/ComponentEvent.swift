@@ -63,7 +63,7 @@ enum ComponentEvent {
     /// A transaction cannot read the key until its value has been written under a new ballot.
     case rewriteNeeded(Key)
     /// A key is about to get a new version without a change of its value.
-    indirect case rewritten(RewriteTable.Rewrite)
+    indirect case rewritten(version: Version, original: Version)
     /// A key on which clients of this node are blocked was written.
     case awaitedKeyWritten(KeyHash)
     /// The transaction of a client with a cache is about to write these keys.

@@ -1,18 +1,33 @@
 import GrepvineDistCore
 
-/// A node's state for jobs (design decision 0083).
+/// Work that `JobCoordinator` asks of other components.
+enum JobAction {
+    case request(Request, RequestID, timeout: Duration?)
+    /// Closes the grep streams of jobs.
+    case closeGreps
+}
+
+/// The component that serves requests about jobs and works on their parts (design decision 0083).
 ///
 /// Jobs are built from ordinary requests, which the node sends to itself with the origin
 /// `RequestOrigin.job`. Their responses are handled at the next wake-up, so a job never runs
 /// inside another component, and clients are served between its steps.
 struct JobCoordinator {
-    typealias Continuation = (Response, inout Node) -> Void
+    typealias Continuation = (Response, inout JobCoordinator, inout NodeContext) -> Void
+    typealias Step = (inout JobCoordinator, inout NodeContext) -> Void
 
+    enum Output {
+        case action(JobAction)
+        case step(Step)
+    }
+
+    /// What `takeAction` has yet to return or run. The node empties it after each call.
+    var outbox: ArraySlice<Output> = []
     /// The continuations of the requests in flight, by request number.
     var continuations: [UInt64: Continuation] = [:]
-    var lastRequestNumber: UInt64 = 0
+    private(set) var lastRequestNumber: UInt64 = 0
     /// Work that waits for the clocks of all nodes to pass a cutoff, earliest first.
-    var delayed: [(due: Instant, resume: (inout Node) -> Void)] = []
+    var delayed: [(due: Instant, resume: Step)] = []
 
     /// The IDs of the unfinished jobs at the last poll.
     var unfinished: [String] = []
@@ -49,45 +64,48 @@ struct JobCoordinator {
     /// Whether the cluster may have an unfinished job.
     var isActive: Bool { isPolling || nextPoll != .distantFuture }
 
-    var nextWake: Instant {
-        min(
-            min(nextPoll, delayed.first?.due ?? .distantFuture), attempt?.nextStep ?? .distantFuture
-        )
+    func nextWake(_ context: borrowing NodeContext) -> Instant {
+        if context.replies.components.hasReplies(for: .job) { return context.now.instant }
+        let next = min(nextPoll, delayed.first?.due ?? .distantFuture)
+        return min(next, attempt?.nextStep ?? .distantFuture)
     }
-}
 
-extension Node {
-    /// Starts a request for a job. The continuation never runs before this call has returned.
-    ///
-    /// - Returns: The number of the request.
+    /// Queues a request, and returns its number.
     @discardableResult
     mutating func issue(
-        _ request: Request, timeout: Duration? = nil,
-        then continuation: @escaping JobCoordinator.Continuation
+        _ request: Request, timeout: Duration? = nil, then continuation: @escaping Continuation
     ) -> UInt64 {
-        jobs.lastRequestNumber += 1
-        jobs.continuations[jobs.lastRequestNumber] = continuation
-        let id = RequestID(.job, number: jobs.lastRequestNumber)
-        handleRequest(request, id, deadline: timeout)
-        dispatchEvents()
+        lastRequestNumber += 1
+        continuations[lastRequestNumber] = continuation
+        let id = RequestID(.job, number: lastRequestNumber)
+        outbox.append(.action(.request(request, id, timeout: timeout)))
         return id.number
     }
 
-    /// When `stepJobs` must run next.
-    var nextJobStep: Instant {
-        context.replies.components.hasReplies(for: .job) ? now.instant : jobs.nextWake
+    /// Runs a step once the node has started the requests that have been issued so far.
+    mutating func afterIssuing(_ step: @escaping Step) { outbox.append(.step(step)) }
+
+    /// Returns the next action. The node has performed the previous one.
+    mutating func takeAction(_ context: inout NodeContext) -> JobAction? {
+        while let output = outbox.popFirst() {
+            switch output {
+            case .action(let action): return action
+            case .step(let step): step(&self, &context)
+            }
+        }
+        return nil
     }
 
-    /// Handles the responses that have arrived, and starts the work that is due.
-    mutating func stepJobs() {
-        for case (let number, let response?) in context.replies.components.take(for: .job) {
-            jobs.continuations.removeValue(forKey: number)?(response, &self)
-        }
-        while let first = jobs.delayed.first, first.due <= now.instant {
-            jobs.delayed.removeFirst()
-            first.resume(&self)
-        }
-        if jobs.nextPoll <= now.instant { pollJobs() }
-        if let next = jobs.attempt?.nextStep, next <= now.instant { continueAttempt() }
+    mutating func receive(_ response: Response, to number: UInt64, _ context: inout NodeContext) {
+        guard let continuation = continuations.removeValue(forKey: number) else { return }
+        continuation(response, &self, &context)
+    }
+
+    /// Resumes the earliest delayed work. Returns false if none is due.
+    mutating func resumeDelayed(_ context: inout NodeContext) -> Bool {
+        guard let first = delayed.first, first.due <= context.now.instant else { return false }
+        delayed.removeFirst()
+        first.resume(&self, &context)
+        return true
     }
 }

@@ -69,5 +69,7 @@ struct JobNotice: DecodablePeerMessage, Equatable {
         }
     }
 
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) { node.handle(self) }
+    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
+        node.jobs.handle(self, node.context)
+    }
 }

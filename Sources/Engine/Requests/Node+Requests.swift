@@ -173,7 +173,9 @@ extension Node {
                 return context.reply(.failure(notReadyFailure), to: id)
             }
             greps.begin(query, id, deadline: deadline, &context, replica)
-        case .ingest(let batch): begin(batch, id, deadline: deadline)
+        case .ingest(let batch):
+            guard requireTopology(id) else { return }
+            if ingest.begin(batch, id, deadline: deadline, &context) { advanceIngest() }
         case .grepNext(let stream): greps.next(stream, id, &context, replica)
         case .grepCancel(let stream): greps.cancel(stream, id, &context)
         case .changes(let query): openStream(query, id)
@@ -256,6 +258,13 @@ extension Node {
             return false
         }
         return !topology.owners(of: partition).allSatisfy { context.isReachable($0) }
+    }
+
+    /// Returns true if the node has joined a cluster; otherwise fails the request.
+    mutating func requireTopology(_ id: RequestID) -> Bool {
+        if context.topology != nil { return true }
+        context.reply(.failure(notReadyFailure), to: id)
+        return false
     }
 
     mutating func validate(_ key: Key, _ id: RequestID) -> Bool {

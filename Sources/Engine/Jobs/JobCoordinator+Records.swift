@@ -23,62 +23,66 @@ extension JobIndex: JobRecord {
 }
 
 /// Reading and changing the records of jobs.
-extension Node {
-    typealias Completion<Value> = (Result<Value, Failure>, inout Node) -> Void
+extension JobCoordinator {
+    typealias Completion<Value> = (Result<Value, Failure>, inout JobCoordinator, inout NodeContext)
+        -> Void
 
     /// Reads a record, applies `change` and writes the result by compare-and-set if it differs.
     /// After a conflict it starts again, so `change` must tolerate finding its own earlier result.
     mutating func updateRecord<Record: JobRecord, Output>(
-        _ name: String, until deadline: Instant? = nil,
-        _ change: @escaping (inout Record?, inout Node) throws(Failure) -> Output,
+        _ name: String, until deadline: Instant? = nil, _ context: inout NodeContext,
+        _ change: @escaping (inout Record?, WallTime) throws(Failure) -> Output,
         then finish: @escaping Completion<Output>
     ) {
-        let deadline = deadline ?? now.instant + context.timeouts.operation
-        issue(.systemRecord(.read(name: name))) { response, node in
+        let deadline = deadline ?? context.now.instant + context.timeouts.operation
+        issue(.systemRecord(.read(name: name))) { response, jobs, context in
             do throws(Failure) {
                 let entry = try response.recordEntry()
                 let stored: Record? = try Self.decode(entry, of: name)
                 var record = stored
-                let output = try change(&record, &node)
-                guard record != stored else { return finish(.success(output), &node) }
+                let output = try change(&record, context.now.wall)
+                guard record != stored else { return finish(.success(output), &jobs, &context) }
                 let write = SystemRecordRequest.write(
                     name: name, value: record?.encoded(), ifVersion: entry?.version,
                     ttl: record?.lifetime, usesReserve: true)
-                node.issue(.systemRecord(write)) { response, node in
+                jobs.issue(.systemRecord(write)) { response, jobs, context in
                     guard case .failure(let failure) = response else {
-                        return finish(.success(output), &node)
+                        return finish(.success(output), &jobs, &context)
                     }
-                    guard failure.code == .conflict, node.now.instant < deadline else {
-                        return finish(.failure(failure), &node)
+                    guard failure.code == .conflict, context.now.instant < deadline else {
+                        return finish(.failure(failure), &jobs, &context)
                     }
-                    node.updateRecord(name, until: deadline, change, then: finish)
+                    jobs.updateRecord(name, until: deadline, &context, change, then: finish)
                 }
             } catch {
-                finish(.failure(error), &node)
+                finish(.failure(error), &jobs, &context)
             }
         }
     }
 
     mutating func readRecord<Record: JobRecord>(
-        _ name: String, then finish: @escaping Completion<Record?>
+        _ name: String, _ context: inout NodeContext, then finish: @escaping Completion<Record?>
     ) {
-        updateRecord(name, { (record: inout Record?, _) in record }, then: finish)
+        updateRecord(name, &context, { (record: inout Record?, _) in record }, then: finish)
     }
 
     /// Reads the jobs with these IDs. The result has nil for each job without a record.
-    mutating func readJobs(_ ids: [String], then finish: @escaping Completion<[Job?]>) {
-        guard !ids.isEmpty else { return finish(.success([]), &self) }
+    mutating func readJobs(
+        _ ids: [String], _ context: inout NodeContext, then finish: @escaping Completion<[Job?]>
+    ) {
+        guard !ids.isEmpty else { return finish(.success([]), &self, &context) }
         var results = [Result<Job?, Failure>](repeating: .success(nil), count: ids.count)
         var remaining = ids.count
         for (index, id) in ids.enumerated() {
-            readRecord(Job.recordName(id)) { (result: Result<Job?, Failure>, node) in
+            readRecord(Job.recordName(id), &context) {
+                (result: Result<Job?, Failure>, jobs, context) in
                 (results[index], remaining) = (result, remaining - 1)
                 guard remaining == 0 else { return }
                 do throws(Failure) {
                     let found = try results.map { (result) throws(Failure) in try result.get() }
-                    finish(.success(found), &node)
+                    finish(.success(found), &jobs, &context)
                 } catch {
-                    finish(.failure(error), &node)
+                    finish(.failure(error), &jobs, &context)
                 }
             }
         }
@@ -86,14 +90,14 @@ extension Node {
 
     /// Updates the index for a job that has finished or has no record, and deletes the jobs that
     /// no longer fit. After a failure, the next poll of any node repeats it.
-    mutating func settleJob(_ id: String, as job: Job?) {
-        updateRecord(JobIndex.recordName) { (index: inout JobIndex?, node) in
-            index?.settle(id, as: job, now: node.now.wall) ?? []
-        } then: { result, node in
+    mutating func settleJob(_ id: String, as job: Job?, _ context: inout NodeContext) {
+        updateRecord(JobIndex.recordName, &context) { (index: inout JobIndex?, now) in
+            index?.settle(id, as: job, now: now) ?? []
+        } then: { result, jobs, context in
             for dropped in (try? result.get()) ?? [] {
-                node.updateRecord(Job.recordName(dropped)) { (job: inout Job?, _) in
+                jobs.updateRecord(Job.recordName(dropped), &context) { (job: inout Job?, _) in
                     if job?.isFinished == true { job = nil }
-                } then: { _, _ in
+                } then: { _, _, _ in
                     // A record that could not be deleted expires.
                 }
             }

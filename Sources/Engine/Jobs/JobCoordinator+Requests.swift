@@ -1,30 +1,28 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 import GrepvineSearch
 
 /// Clients' requests about jobs.
-extension Node {
-    /// Starts a request that the front end has authorised with `CommandRule.jobs`. The response is
-    /// `.job` or a failure.
-    package mutating func submit(_ request: JobRequest, by caller: Caller, _ id: RequestID) {
-        let reply: Completion<JobReport> = { result, node in
+extension JobCoordinator {
+    /// Starts a request on a node that has a topology. The response is `.job` or a failure.
+    mutating func submit(
+        _ request: JobRequest, by caller: Caller, _ id: RequestID, _ context: inout NodeContext
+    ) {
+        let reply: Completion<JobReport> = { result, _, context in
             switch result {
-            case .success(let report): node.context.reply(.job(report), to: id)
-            case .failure(let failure): node.context.reply(.failure(failure), to: id)
+            case .success(let report): context.reply(.job(report), to: id)
+            case .failure(let failure): context.reply(.failure(failure), to: id)
             }
         }
-        guard topology != nil else { return reply(.failure(notReadyFailure), &self) }
-        if let failure = jobs.overload() { return reply(.failure(failure), &self) }
         do throws(Failure) {
-            try start(request, by: caller, id, then: reply)
+            try start(request, by: caller, id, &context, then: reply)
         } catch {
-            reply(.failure(error), &self)
+            reply(.failure(error), &self, &context)
         }
-        // Outside `handle`, nothing else starts the atomic commands that have been queued.
-        if !isBatching { endBatch() }
     }
 
     private mutating func start(
         _ request: JobRequest, by caller: Caller, _ requestID: RequestID,
+        _ context: inout NodeContext,
         then reply: @escaping Completion<JobReport>
     ) throws(Failure) {
         let sender = JobCaller(caller, epoch: context.epoch)
@@ -35,16 +33,16 @@ extension Node {
             let owner = try sender.owner(of: specification)
             guard context.requireClusterTime(requestID) else { return }
             context.audit("create \(specification.kind) job \(id)", by: caller)
-            try fixCutoff(of: specification) { specification, node in
-                let job = Job(id: id, specification, owner: owner, now: node.now.wall)
-                node.create(job, restarts: restarts, by: sender, then: reply)
+            try fixCutoff(of: specification, &context) { specification, jobs, context in
+                let job = Job(id: id, specification, owner: owner, now: context.now.wall)
+                jobs.create(job, restarts: restarts, by: sender, &context, then: reply)
             }
-        case .list: listJobs(for: sender, then: reply)
-        case .show(let id): changeJob(id, for: sender, { _, _ in nil }, then: reply)
+        case .list: listJobs(for: sender, &context, then: reply)
+        case .show(let id): changeJob(id, for: sender, &context, { _, _ in nil }, then: reply)
         case .cancel(let id):
             context.audit("cancel job \(id)", by: caller)
             changeJob(
-                id, for: sender,
+                id, for: sender, &context,
                 { job, now in
                     job.cancel(now: now)
                     return nil
@@ -52,24 +50,24 @@ extension Node {
         case .claim(let id, let worker):
             let token = context.nextID()
             changeJob(
-                id, for: sender,
+                id, for: sender, &context,
                 { (job, now) throws(Failure) in
                     try job.requireImport()
                     return job.claim(by: worker, token: token, now: now)
                 }, then: reply)
         case .report(let lease, let progress, let transition):
             changeJob(
-                lease.job, for: sender,
+                lease.job, for: sender, &context,
                 { (job, now) throws(Failure) in
                     try job.requireImport()
                     return job.record(progress, transition, under: lease, now: now) ? lease : nil
                 }, then: reply)
         case .cutoff:
             guard context.requireClusterTime(requestID) else { return }
-            chooseCutoff { cutoff, node in
-                var report = JobReport(time: node.now.wall)
+            chooseCutoff(context) { cutoff, jobs, context in
+                var report = JobReport(time: context.now.wall)
                 report.cutoff = cutoff
-                reply(.success(report), &node)
+                reply(.success(report), &jobs, &context)
             }
         }
     }
@@ -80,56 +78,60 @@ extension Node {
     ///   - caller: The sender of the request; nil for this node's worker.
     ///   - change: Returns the lease that the sender holds afterwards.
     mutating func changeJob(
-        _ id: String, for caller: JobCaller?,
+        _ id: String, for caller: JobCaller?, _ context: inout NodeContext,
         _ change: @escaping (inout Job, WallTime) throws(Failure) -> JobLease?,
         then finish: @escaping Completion<JobReport>
     ) {
         let unknown = Failure(.unknownJob, "no job has the ID \(id.prefix(Job.maxNameLength))")
-        guard Job.isValidID(id) else { return finish(.failure(unknown), &self) }
-        updateRecord(Job.recordName(id)) {
-            (stored: inout Job?, node) throws(Failure) -> (JobReport, hasEnded: Bool) in
+        guard Job.isValidID(id) else { return finish(.failure(unknown), &self, &context) }
+        updateRecord(Job.recordName(id), &context) {
+            (stored: inout Job?, now) throws(Failure) -> (JobReport, hasEnded: Bool) in
             guard var job = stored, caller?.maySee(job) ?? true else { throw unknown }
             let wasFinished = job.isFinished
-            let lease = try change(&job, node.now.wall)
+            let lease = try change(&job, now)
             stored = job
-            let report = JobReport(jobs: [job], lease: lease, time: node.now.wall)
+            let report = JobReport(jobs: [job], lease: lease, time: now)
             return (report, job.isFinished && !wasFinished)
-        } then: { result, node in
+        } then: { result, jobs, context in
             if case .success((let report, true)) = result, let job = report.jobs.first {
-                node.context.log(
+                context.log(
                     .info, "job-ended",
                     [
                         "job": .text(id), "state": .text(job.state.rawValue),
                         "applied": .count(job.counts.applied),
                     ])
-                node.settleJob(id, as: job)
+                jobs.settleJob(id, as: job, &context)
             }
-            finish(result.map(\.0), &node)
+            jobs.afterIssuing { jobs, context in finish(result.map(\.0), &jobs, &context) }
         }
     }
 
     private mutating func listJobs(
-        for caller: JobCaller, then finish: @escaping Completion<JobReport>
+        for caller: JobCaller, _ context: inout NodeContext,
+        then finish: @escaping Completion<JobReport>
     ) {
-        readRecord(JobIndex.recordName) { (result: Result<JobIndex?, Failure>, node) in
-            if case .failure(let failure) = result { return finish(.failure(failure), &node) }
+        readRecord(JobIndex.recordName, &context) {
+            (result: Result<JobIndex?, Failure>, jobs, context) in
+            if case .failure(let failure) = result {
+                return finish(.failure(failure), &jobs, &context)
+            }
             let entries = ((try? result.get())?.entries ?? []).filter {
                 caller.isAdministrator || $0.owner == caller.owner.name
             }
-            if let failure = node.jobs.overload(adding: entries.count) {
-                return finish(.failure(failure), &node)
+            if let failure = jobs.overload(adding: entries.count) {
+                return finish(.failure(failure), &jobs, &context)
             }
-            node.readJobs(entries.map(\.id)) { result, node in
-                let time = node.now.wall
+            jobs.readJobs(entries.map(\.id), &context) { result, jobs, context in
+                let time = context.now.wall
                 let visible = result.map { $0.compactMap(\.self).filter(caller.maySee) }
-                finish(visible.map { JobReport(jobs: $0, time: time) }, &node)
+                finish(visible.map { JobReport(jobs: $0, time: time) }, &jobs, &context)
             }
         }
     }
 
     /// Stores a new job, first in the index and then in its own record, unless it exists.
     private mutating func create(
-        _ job: Job, restarts: Bool, by caller: JobCaller,
+        _ job: Job, restarts: Bool, by caller: JobCaller, _ context: inout NodeContext,
         then finish: @escaping Completion<JobReport>
     ) {
         let name = Job.recordName(job.id)
@@ -144,80 +146,86 @@ extension Node {
             }
             return JobReport(jobs: [stored], time: time)
         }
-        func write(_ node: inout Node) {
-            node.updateRecord(name) { (stored: inout Job?, node) throws(Failure) -> JobReport in
-                if stored != job, let report = try existing(stored, at: node.now.wall) {
+        func write(_ jobs: inout JobCoordinator, _ context: inout NodeContext) {
+            jobs.updateRecord(name, &context) {
+                (stored: inout Job?, now) throws(Failure) -> JobReport in
+                if stored != job, let report = try existing(stored, at: now) {
                     return report
                 }
                 stored = job
-                var report = JobReport(jobs: [job], time: node.now.wall)
+                var report = JobReport(jobs: [job], time: now)
                 report.isNew = true
                 return report
-            } then: { result, node in
-                node.pollJobsSoon()
-                finish(result, &node)
+            } then: { result, jobs, context in
+                jobs.pollSoon(context)
+                finish(result, &jobs, &context)
             }
         }
-        updateRecord(name) { (stored: inout Job?, node) throws(Failure) -> JobReport? in
-            try existing(stored, at: node.now.wall)
-        } then: { result, node in
+        updateRecord(name, &context) { (stored: inout Job?, now) throws(Failure) -> JobReport? in
+            try existing(stored, at: now)
+        } then: { result, jobs, context in
             switch result {
-            case .failure(let failure): finish(.failure(failure), &node)
-            case .success(let report?): finish(.success(report), &node)
+            case .failure(let failure): finish(.failure(failure), &jobs, &context)
+            case .success(let report?): finish(.success(report), &jobs, &context)
             case .success(nil):
-                node.addToIndex(job, isAdministrator: caller.isAdministrator) { result, node in
-                    guard case .failure(let failure) = result else { return write(&node) }
-                    finish(.failure(failure.with(.notApplied)), &node)
+                jobs.addToIndex(job, isAdministrator: caller.isAdministrator, &context) {
+                    result, jobs, context in
+                    guard case .failure(let failure) = result else { return write(&jobs, &context) }
+                    finish(.failure(failure.with(.notApplied)), &jobs, &context)
                 }
             }
         }
     }
 
     mutating func addToIndex(
-        _ job: Job, isAdministrator: Bool, then finish: @escaping Completion<Void>
+        _ job: Job, isAdministrator: Bool, _ context: inout NodeContext,
+        then finish: @escaping Completion<Void>
     ) {
         updateRecord(
-            JobIndex.recordName,
-            { (stored: inout JobIndex?, node) throws(Failure) in
+            JobIndex.recordName, &context,
+            { (stored: inout JobIndex?, now) throws(Failure) in
                 var index = stored ?? JobIndex()
                 try index.add(
-                    job.id, owner: job.owner.name, isAdministrator: isAdministrator,
-                    now: node.now.wall)
+                    job.id, owner: job.owner.name, isAdministrator: isAdministrator, now: now)
                 stored = index
             }, then: finish)
     }
 
     /// Continues with a specification whose cutoff, if it needs one, is set and has passed.
     private mutating func fixCutoff(
-        of specification: JobSpecification,
-        then resume: @escaping (JobSpecification, inout Node) -> Void
+        of specification: JobSpecification, _ context: inout NodeContext,
+        then resume: @escaping (JobSpecification, inout JobCoordinator, inout NodeContext) -> Void
     ) throws(Failure) {
-        guard case .grep(let work) = specification else { return resume(specification, &self) }
+        guard case .grep(let work) = specification else {
+            return resume(specification, &self, &context)
+        }
         if let cutoff = work.cutoff {
-            guard cutoff <= latestPossibleTimestamp else {
+            guard cutoff <= latestPossibleTimestamp(context) else {
                 throw Failure(.badRequest, "the job's cutoff is in the future; nothing was started")
             }
-            return resume(specification, &self)
+            return resume(specification, &self, &context)
         }
-        chooseCutoff { cutoff, node in
+        chooseCutoff(context) { cutoff, jobs, context in
             var work = work
             work.cutoff = cutoff
-            resume(.grep(work), &node)
+            resume(.grep(work), &jobs, &context)
         }
     }
 
     /// An upper bound on the timestamps that any clock within the tolerance has assigned so far.
-    private var latestPossibleTimestamp: HybridTimestamp {
-        max(context.clock.latest, HybridTimestamp(now.wall + VersionClock.tolerance))
+    private func latestPossibleTimestamp(_ context: borrowing NodeContext) -> HybridTimestamp {
+        max(context.clock.latest, HybridTimestamp(context.now.wall + VersionClock.tolerance))
     }
 
     /// Picks a timestamp that no clock has passed yet, and continues when every clock has. This is
     /// the commit wait of Spanner (Corbett et al., 2012).
-    private mutating func chooseCutoff(then resume: @escaping (HybridTimestamp, inout Node) -> Void)
-    {
-        let cutoff = latestPossibleTimestamp
-        let due = now.instant + VersionClock.tolerance * 2 + .milliseconds(2)
-        jobs.delayed.append((due, { resume(cutoff, &$0) }))
+    private mutating func chooseCutoff(
+        _ context: borrowing NodeContext,
+        then resume: @escaping (HybridTimestamp, inout JobCoordinator, inout NodeContext) -> Void
+    ) {
+        let cutoff = latestPossibleTimestamp(context)
+        let due = context.now.instant + VersionClock.tolerance * 2 + .milliseconds(2)
+        delayed.append((due, { resume(cutoff, &$0, &$1) }))
     }
 
     private static func validate(_ specification: JobSpecification, id: String, restarts: Bool)

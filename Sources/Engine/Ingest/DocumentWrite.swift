@@ -1,0 +1,32 @@
+import GrepvineDistCore
+
+/// The write of one document of a batch. It shares the batch's bytes instead of copying them.
+struct DocumentWrite {
+    let id: RequestID
+    let level: Consistency?
+    let key: [UInt8]
+    /// The bytes that contain the value.
+    var bytes: [UInt8]
+    /// The position of a scanned document in `bytes`; nil if they are the whole value.
+    var range: Range<Int>?
+    var contentType = ContentType.json
+    var expiry: WallTime?
+
+    var valueRange: Range<Int> { range ?? bytes.indices }
+
+    /// The request for the general path.
+    var request: Request {
+        .set(
+            Key(key), value: Array(bytes[valueRange]), contentType,
+            expiry.map(Expiration.at) ?? .never, level)
+    }
+
+    @inline(__always)
+    func withUnsafeBytes(
+        _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
+    ) -> Bool {
+        key.withUnsafeBytes { key in
+            bytes.withUnsafeBytes { body(key, UnsafeRawBufferPointer(rebasing: $0[valueRange])) }
+        }
+    }
+}
