@@ -29,6 +29,8 @@ package struct Node: ~Copyable {
     var atomicCommands: AtomicCommandCoordinator
     /// Coordinates batches of documents.
     var ingest = IngestQueue()
+    /// Estimates the memory that replies will take.
+    var replySizes = ReplySizeEstimator()
     /// Coordinates FLUSHALL.
     var flushes = FlushCoordinator()
     /// Delivers Pub/Sub messages and keyspace notifications.
@@ -87,9 +89,6 @@ package struct Node: ~Copyable {
     var isHoldingRequests = false
     var startupWait: StartupWait?
     var nextMaintenance = Instant.start
-    /// Keys that this node does not own and has recently found to hold a large collection stored in
-    /// chunks.
-    var remoteChunkedKeys: Set<KeyHash> = []
 
     /// Creates and starts a node.
     ///
@@ -190,8 +189,8 @@ package struct Node: ~Copyable {
             context.spans.endRequests(of: session)
             greps.closeStreams(of: session, &context)
             feeds.closeStreams(of: session, &context)
-            releaseChunkedReads(of: session)
-            cancelWaitingReads(of: session)
+            context.replies.releaseChunkedReads(of: session)
+            context.cancelWaitingReads(of: session)
             ingest.sessionClosed(session)
             keyspaceQueries.cancelStatistics(of: session)
             atomicCommands.cancelTransactions(of: session, &context, &replica)
@@ -218,7 +217,7 @@ package struct Node: ~Copyable {
     package mutating func endBatch() {
         let hasBatched =
             isBatching || atomicCommands.queues.hasReady || context.replies.order.hasReady
-            || canStartWaitingRead
+            || context.canStartWaitingRead
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
@@ -238,9 +237,9 @@ package struct Node: ~Copyable {
                 atomicCommands.checkChangedCollections(&context, &replica)
             }
             if context.replies.order.hasReady { startQueuedRequests() }
-            if canStartWaitingRead { startWaitingRead() }
+            if context.canStartWaitingRead { startWaitingRead() }
         } while atomicCommands.queues.hasReady || context.replies.order.hasReady
-            || canStartWaitingRead
+            || context.canStartWaitingRead
             || !replica.promises.freed.isEmpty
             || atomicCommands.transactionQueue.hasReady
     }

@@ -21,7 +21,7 @@ struct KeyspaceDuringMovesTests {
         cluster.install(cluster.jointTopology(moving: Partition(of: "k")))
         cluster.store("k", on: [0, 1])
         #expect(cluster.value(of: "k", at: 0) == "v")
-        #expect(cluster.nodes.map { $0.change { $0.ownedKeys } } == [0, 1, 0])
+        #expect(cluster.nodes.map { $0.change { $0.replica.ownedKeys($0.context) } } == [0, 1, 0])
     }
 
     @Test("a duplicated reply to phase one of FLUSHALL does not count for phase two")

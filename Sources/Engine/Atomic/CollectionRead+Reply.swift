@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 
 /// Reassembly of chunked collections for clients (design decision 0057).
 extension CollectionPageRequest {
@@ -79,5 +80,23 @@ extension AtomicCommandCoordinator {
             }
         }
         return reply
+    }
+}
+
+extension AtomicCommandCoordinator {
+    /// Returns the reply to a command that needs no Paxos round; nil if it needs one.
+    static func localReply(
+        to command: AtomicCommand, on key: Key, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> CommandReply? {
+        // Otherwise the script would be forwarded to a proposer that may have an engine.
+        if command.isScript, context.configuration.scriptEngine == nil {
+            return .error(ScriptError.noEngine)
+        }
+        guard let read = CollectionPageRequest(command), context.isOwner(of: Partition(of: key))
+        else { return nil }
+        return read.reply(
+            mayReadDisk: replica.store.hasColdValues,
+            localChunk: { localChunk($0, of: key, &context, &replica) })
     }
 }

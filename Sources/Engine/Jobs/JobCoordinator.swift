@@ -93,6 +93,7 @@ struct JobCoordinator {
             case .step(let step): step(&self, &context)
             }
         }
+        outbox = []
         return nil
     }
 

@@ -1,5 +1,5 @@
-package import GrepvineDistCore
-package import GrepvineStorage
+import GrepvineDistCore
+import GrepvineStorage
 
 /// A page of keys that a read quorum of each partition lists (rule C8). It consists of whole
 /// partitions, because each owner has its own order within a partition.
@@ -28,28 +28,25 @@ struct QuorumPage {
     }
 }
 
-extension Node {
+/// The listings of transactions and FLUSHDB (design decision 0117).
+extension KeyspaceQueryCoordinator {
     /// Replies with a page of the selected keys that includes every key acknowledged at QUORUM. It
     /// can also contain deleted keys, and keys that only share one of the prefixes.
     ///
     /// - Parameter cursor: 0, or the cursor of the previous page.
-    package mutating func listAtQuorum(
-        _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64, _ request: RequestID
+    mutating func listAtQuorum(
+        _ selection: KeySelection, prefixes: KeyPrefixes?, from cursor: UInt64,
+        _ request: RequestID,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        guard context.topology != nil else {
-            return context.reply(.failure(notReadyFailure), to: request)
-        }
-        let scan = KeyspaceQueryCoordinator.ScanRequest(
+        let scan = ScanRequest(
             cursor: cursor, limit: LocalKeyPage.maxKeys, kind: nil, prefixes: prefixes,
             coversMoved: false, isSinglePartition: false, isAtQuorum: true,
             coversAllMasters: selection.pattern == nil)
-        let attempt = KeyspaceQueryCoordinator.RetryState(deadline: context.operationDeadline)
-        keyspaceQueries.scan(scan, request, attempt, &context, replica)
+        let attempt = RetryState(deadline: context.operationDeadline)
+        self.scan(scan, request, attempt, &context, replica)
     }
-}
 
-/// The listings of transactions and FLUSHDB (design decision 0117).
-extension KeyspaceQueryCoordinator {
     /// Whether this node's keys count towards a quorum. Their expiry depends on the cluster time.
     ///
     /// - Parameter allowsStale: Whether it may have missed writes, and so may list deleted keys.

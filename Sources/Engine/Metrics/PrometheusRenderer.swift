@@ -9,7 +9,7 @@ package enum PrometheusRenderer {
         process(node.metrics, commit: node.configuration.commit, &report)
         requests(node.metrics, &report)
         operations(node.metrics.operations, &report)
-        store(node.store.statistics, ownedKeys: node.ownedKeys, &report)
+        store(node.store.statistics, ownedKeys: node.replica.ownedKeys(node.context), &report)
         evictions(node, &report)
         ingest(node, &report)
         replyBudget(node, &report)

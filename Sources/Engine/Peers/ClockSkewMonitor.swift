@@ -153,3 +153,23 @@ extension Duration {
 
     var magnitude: Duration { self < .zero ? .zero - self : self }
 }
+
+extension ClockSkewMonitor {
+    /// A warning about members that gossip reports as alive, but that this node has not heard from
+    /// for five seconds; nil if there are none.
+    func connectivityWarning(_ context: borrowing NodeContext) -> String? {
+        let (now, threshold) = (context.now.instant, Duration.seconds(5))
+        let unreachable = context.peers.all.filter { peer in
+            guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {
+                return false
+            }
+            return peer.isConnected
+                ? isUnresponsive(peer.id, for: threshold, now: now)
+                    && !context.isDelivering(peer.id)
+                : now - peer.disconnectedAt > threshold
+        }
+        guard !unreachable.isEmpty else { return nil }
+        return "does not reach \(unreachable.map(\.name).shortList), although other members do:"
+            + " check the network between them before stopping another node"
+    }
+}

@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// The reads that have found a chunked collection and that their connection may repeat as atomic
 /// commands. Each keeps its turn in the `PerKeySequencer` until the connection has decided, so that
@@ -17,41 +17,25 @@ struct ChunkedReadHolds {
         tickets[RequestID(session: id.session, number: id.number)] = id.keyOrderTicket
         return true
     }
+
+    /// Ends the hold of a read, and returns its queue ID; nil if it is not held.
+    mutating func takeTicket(of id: RequestID) -> UInt64? { tickets.removeValue(forKey: id) }
 }
 
-extension Node {
+extension ClientReplies {
     /// Makes later requests on a key wait after each of the connection's reads that returns a
     /// chunked collection, until `continueChunkedRead` is called or the session is closed.
     package mutating func holdChunkedReads(of session: UInt64) {
-        context.replies.holds.sessions.insert(session)
-    }
-
-    /// Ends a read that has returned a chunked collection, or replaces it with `retry`, which runs
-    /// before the connection's later requests on the key.
-    package mutating func continueChunkedRead(_ id: RequestID, with retry: Request?) {
-        if let ticket = context.replies.holds.tickets.removeValue(forKey: id) {
-            if let retry {
-                var id = id
-                id.keyOrderTicket = ticket
-                context.metrics.requests += 1
-                start(retry, id, after: .zero, until: context.operationDeadline)
-            } else {
-                context.replies.order.complete(ticket, wrote: .zero)
-            }
-        } else if let retry {
-            handleRequest(retry, id, deadline: nil)
-        }
-        dispatchEvents()
-        if !isBatching { endBatch() }
+        holds.sessions.insert(session)
     }
 
     /// Releases the requests that wait behind the held reads of a closed connection.
     mutating func releaseChunkedReads(of session: UInt64) {
-        guard context.replies.holds.sessions.remove(session) != nil else { return }
-        let held = context.replies.holds.tickets.filter { $0.key.session == session }
+        guard holds.sessions.remove(session) != nil else { return }
+        let held = holds.tickets.filter { $0.key.session == session }
         for (id, ticket) in held.sorted(by: { $0.key.number < $1.key.number }) {
-            context.replies.holds.tickets[id] = nil
-            context.replies.order.complete(ticket, wrote: .zero)
+            holds.tickets[id] = nil
+            order.complete(ticket, wrote: .zero)
         }
     }
 }

@@ -102,3 +102,53 @@ extension NodeLimits {
     /// The part of `maxReplyBytes` for replies that are not encoded yet.
     var maxUnencodedReplyBytes: Int { maxReplyBytes / 4 }
 }
+
+/// Admission of reads with large replies (design decision 0065). They start in the order of their
+/// arrival while the `ReplyBudget` has room, and the time that they wait does not count towards
+/// their timeout.
+extension NodeContext {
+    /// Whether a read with a large reply would start now.
+    package var canStartLargeRead: Bool { !replies.budget.hasWaitingReads && hasReplyRoom }
+
+    /// Whether a waiting read can start, in which case the runtime must call `endBatch`.
+    package var canStartWaitingRead: Bool { replies.budget.hasWaitingReads && hasReplyRoom }
+
+    private var hasReplyRoom: Bool {
+        let unencoded =
+            replies.budget.reservedBytes
+            + replies.pendingBytes(hasEffects: !effects.isEmpty)
+        return unencoded < limits.maxUnencodedReplyBytes
+            && unencoded + replies.budget.unsentBytes < limits.maxReplyBytes
+    }
+
+    /// Reserves memory for the reply and returns true, or queues the work and returns false.
+    mutating func admit(
+        _ work: ReplyBudget.WaitingRead.Work, _ estimate: ReplyBudget.Estimate, _ id: RequestID
+    ) -> Bool {
+        guard estimate.bytes >= ReplyBudget.minReplySize else { return true }
+        guard canStartLargeRead || !work.mayWait else {
+            replies.budget.enqueue(
+                ReplyBudget.WaitingRead(work: work, id: id, since: now.instant))
+            return false
+        }
+        replies.budget.reserve(estimate, for: id)
+        return true
+    }
+
+    /// Fails the waiting reads of a closed connection, which releases the requests behind them.
+    mutating func cancelWaitingReads(of session: UInt64) {
+        for read in replies.budget.removeAll(of: session) {
+            let failure = Failure(.unavailable, "the connection was closed; nothing was executed")
+            reply(.failure(failure), to: read.id)
+        }
+    }
+}
+
+extension ReplyBudget.WaitingRead.Work {
+    /// Whether the work may start after its deadline. A request that writes must not, because its
+    /// client may have given up and gone on.
+    fileprivate var mayWait: Bool {
+        guard case .request(.atomic(_, let command), _, _) = self else { return true }
+        return !(command.batchedCommands ?? [command]).contains(where: \.mayWrite)
+    }
+}

@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 import GrepvineTransport
 
 /// Asks members for the reports that `grepvine status` gets from each of them directly.
@@ -13,7 +13,7 @@ package struct StatusQueries {
 
     private var pending: [UInt64: RequestID] = [:]
 
-    fileprivate mutating func ask(
+    mutating func ask(
         _ member: NodeID, for report: Report, _ request: RequestID, _ context: inout NodeContext
     ) throws(Failure) {
         guard context.supportsRebalancing(member) else {
@@ -40,43 +40,6 @@ package struct StatusQueries {
         _ id: UInt64, _ response: Response, _ context: inout NodeContext
     ) {
         if let request = pending.removeValue(forKey: id) { context.reply(response, to: request) }
-    }
-}
-
-extension Node {
-    /// Replies to `request` with the member's report or with a failure. Throws if no query can be
-    /// made, which says nothing about the member's health.
-    package mutating func ask(
-        _ member: NodeID, for kind: StatusQueries.Report, _ request: RequestID
-    )
-        throws(Failure)
-    {
-        guard member != id else { return context.reply(report(kind), to: request) }
-        try statusQueries.ask(member, for: kind, request, &context)
-    }
-
-    mutating func report(_ report: StatusQueries.Report) -> Response {
-        switch report {
-        case .health:
-            var report = health
-            report.activity = activity
-            return .health(report)
-        case .repair:
-            return topology == nil ? .failure(notReadyFailure) : .repair(repairReport(of: nil))
-        case .settings:
-            let certificate = context.metrics.tls?.reports(at: context.now) ?? []
-            return .settings(context.flags.reports(in: topology) + certificate)
-        }
-    }
-
-    private var activity: NodeActivity {
-        var activity = NodeActivity()
-        let uptime = context.now.wall - context.metrics.started
-        activity.uptimeMilliseconds = max(0, Int(clamping: uptime.wholeMilliseconds))
-        activity.reads = Int(clamping: context.metrics.hits + context.metrics.misses)
-        activity.writes = Int(clamping: context.metrics.writes + context.metrics.atomicCommands)
-        activity.greps = Int(clamping: context.metrics.grep.greps)
-        return activity
     }
 }
 

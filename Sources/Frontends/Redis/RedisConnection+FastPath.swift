@@ -72,7 +72,8 @@ extension RedisConnection {
         case .value(let record) where record.contentType.isCollection:
             reply(&output) { $0.appendError(ErrorReply.wrongType) }
         case .value(let record):
-            guard record.valueLength < ReplyBudget.minReplySize || node.canStartLargeRead else {
+            guard record.valueLength < ReplyBudget.minReplySize || node.context.canStartLargeRead
+            else {
                 return false
             }
             output.appendBulk(record.value)

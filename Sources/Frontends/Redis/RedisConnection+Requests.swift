@@ -57,7 +57,7 @@ extension RedisConnection {
     ) -> Bool {
         if !holdsChunkedReads, case .readCommand = pendingCommand.format {
             holdsChunkedReads = true
-            node.holdChunkedReads(of: self.id)
+            node.context.replies.holdChunkedReads(of: self.id)
         }
         var hashed = 0..<0
         while pendingCommand.sentCount < pendingCommand.requestCount {

@@ -47,7 +47,7 @@ package final class RedisConnection {
     private let allowsFastPath: Bool
     /// The number of a request that must complete before any later command starts.
     @exclusivity(unchecked) var barrierRequest: UInt64?
-    /// Whether `Node.holdChunkedReads` has been called for this connection.
+    /// Whether `ClientReplies.holdChunkedReads` has been called for this connection.
     @exclusivity(unchecked) var holdsChunkedReads = false
     /// The request number of the latest PUBLISH or SPUBLISH.
     var lastPublish: UInt64?

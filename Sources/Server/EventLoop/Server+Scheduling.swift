@@ -8,7 +8,7 @@ extension Server {
     /// Whether a session can make progress without waiting for I/O.
     var hasWork: Bool {
         !runnableSessions.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
-            || node.canStartWaitingRead
+            || node.context.canStartWaitingRead
     }
 
     func enqueue(_ session: ServerSession, in queue: inout [ServerSession]) {

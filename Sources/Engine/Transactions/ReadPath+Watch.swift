@@ -1,21 +1,20 @@
 import GrepvineDataTypes
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// The read behind WATCH (rule C9, design decision 0117).
-extension Node {
+extension ReadPath {
     /// How far the timestamp of a write that begins now can be behind this node's time: the largest
     /// offsets of both clocks.
     private static let maxTimestampLag = VersionClock.tolerance * 2
 
     /// Reads a key at QUORUM, and replies with the version that `Transaction.watched` expects.
-    package mutating func watch(_ key: Key, _ id: RequestID) {
-        context.metrics.requests += 1
-        guard validate(key, id), context.requireClusterTime(id) else { return }
+    mutating func watch(
+        _ key: Key, _ id: RequestID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
         let earlier = HybridTimestamp(context.now.wall + (.zero - Self.maxTimestampLag))
-        reads.read(
+        read(
             key, level: .quorum, purpose: .watch(id, earlier: earlier),
             deadline: context.operationDeadline, &context, &replica)
-        dispatchEvents()
     }
 }
 

@@ -3,20 +3,21 @@ import GrepvineDistCore
 import GrepvineStorage
 
 /// Requests for system records, which run as atomic commands (design decision 0085).
-extension Node {
+extension AtomicCommandCoordinator {
     /// The bytes of the memory limit for each record that a node may hold; none can be evicted.
     private static let memoryPerSystemRecord = 2048
 
     /// The limit on expiring system records. They are spread evenly, so this node's count stands
     /// for that of the owners.
-    private var systemRecordLimit: Int {
+    private func systemRecordLimit(_ context: borrowing NodeContext) -> Int {
         (context.limits.maxMemory ?? .max) / Self.memoryPerSystemRecord
     }
 
     /// Starts a step of get-or-compute, on the key or on its lease record (design decision 0096).
     /// "Not found" results leave room for idempotency keys, and those leave room for leases.
     mutating func start(
-        compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant
+        compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard context.topology?.settings.version ?? 0 > 0 else {
             let failure = Failure(
@@ -24,7 +25,7 @@ extension Node {
             return context.reply(.failure(failure), to: id)
         }
         var command = command
-        let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit)
+        let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit(context))
         switch ComputeCommand(command.arguments) {
         case .acquire where count >= 2 * limit:
             let cause = "this node holds its limit of \(2 * limit) system records (max-memory)"
@@ -35,29 +36,36 @@ extension Node {
         default: break
         }
         let isLease = command.name == ComputeCommand.leaseName
-        atomicCommands.execute(
+        execute(
             command, on: isLease ? InternalKey.computeLease(of: key) : key,
             isLease ? .computeLease(id) : .client(id), until: end,
             &context, &replica)
     }
 
-    mutating func start(_ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?) {
-        if let failure = failure(of: request) { return context.reply(.failure(failure), to: id) }
+    mutating func start(
+        _ request: SystemRecordRequest, _ id: RequestID, deadline: Duration?,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if let failure = failure(of: request, context, replica) {
+            return context.reply(.failure(failure), to: id)
+        }
         guard context.requireClusterTime(id) else { return }
         let timeout = min(deadline ?? context.timeouts.operation, context.timeouts.operation)
-        atomicCommands.execute(
+        execute(
             AtomicCommand(request), on: request.key, .systemRecord(request, id),
             until: context.now.instant + timeout, &context, &replica)
     }
 
-    private func failure(of request: SystemRecordRequest) -> Failure? {
-        guard let topology = context.topology else { return notReadyFailure }
+    private func failure(
+        of request: SystemRecordRequest, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Failure? {
         // A node of protocol version 7 would list the record as a key, and evict it.
-        guard topology.settings.version > 0 else {
+        guard context.topology?.settings.version ?? 0 > 0 else {
             let cause = "jobs and idempotency keys work once all members are upgraded and running"
             return Failure(.notReady, cause: cause, outcome: .notApplied)
         }
-        let limit = systemRecordLimit
+        let limit = systemRecordLimit(context)
         if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
         {
             let cause = "this node holds its limit of \(limit) idempotency keys (ingest-key-window)"

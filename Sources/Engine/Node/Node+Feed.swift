@@ -8,13 +8,6 @@ extension Node {
     @inline(__always)
     var hasFeedWork: Bool { feeds.hasWork || context.replies.components.hasReplies(for: .feed) }
 
-    mutating func openStream(_ query: ChangeQuery, _ id: RequestID) {
-        guard context.topology != nil else {
-            return context.reply(.failure(notReadyFailure), to: id)
-        }
-        feeds.open(query, id, &context)
-    }
-
     /// Exempts a stream from the idle timeout. It then lasts until it is cancelled or its session
     /// is closed.
     package func keepStreamOpen(_ stream: UInt64, of session: UInt64) {

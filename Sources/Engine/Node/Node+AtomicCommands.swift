@@ -24,4 +24,16 @@ extension Node {
             dispatchEvents()
         }
     }
+
+    /// Starts the transactions that no longer wait for others on this node.
+    mutating func startQueuedTransactions() {
+        while let id = atomicCommands.transactionQueue.takeReady() {
+            let request = atomicCommands.transactions[id]?.request
+            let outer = context.enter(request.flatMap { context.spans.span(of: $0) })
+            defer { context.enter(outer) }
+            atomicCommands.startQueued(id, &context, &replica)
+            dispatchEvents()
+        }
+    }
+
 }

@@ -1,0 +1,101 @@
+package import GrepvineDistCore
+
+/// Status reports about this node and its view of the cluster.
+extension Node {
+    package func members() -> [MemberStatus] { context.memberStatuses(replica) }
+
+    mutating func handleRepairRequest(_ request: RepairRequest) -> Response {
+        guard context.topology != nil else { return .failure(notReadyFailure) }
+        if let failure = antiEntropy.start(request, &context) { return .failure(failure) }
+        return .repair(repairReport(of: request.partition))
+    }
+
+    /// - Parameter partition: Nil to report on all partitions that this node shares with other
+    ///   nodes.
+    func repairReport(of partition: Partition?) -> RepairReport {
+        var report = antiEntropy.report(of: partition, context, replica)
+        report.hints = handoff.count
+        return report
+    }
+
+    /// A health summary for operators: the most important problem, if any, the key count and the
+    /// memory usage.
+    package var health: NodeHealth {
+        var health = NodeHealth(context, replica)
+        let behind = replica.partitions.behindCount
+        let condition =
+            notReadyReason.map { "not ready: \($0)" } ?? problem
+            ?? clockSync.connectivityWarning(context)
+            ?? (behind > 0 ? "catching up: \(behind) partitions may be missing writes" : nil)
+            ?? context.locationProblem
+        health.problem =
+            context.secondClusterWarning ?? SettingsComparison(context)?.problem ?? condition
+        return health
+    }
+
+    /// Whether any read, write or atomic command is still waiting for its outcome.
+    package var hasRequestsInFlight: Bool {
+        reads.count > 0 || writes.hasWaitingClients || atomicCommands.hasRequestsInFlight
+    }
+
+    /// The reason why the node is not ready to serve requests; nil if it is ready.
+    package var notReadyReason: String? {
+        if rebalancer.hasLeft { return "this node has left the cluster" }
+        if context.topology == nil { return notReadyFailure.message }
+        if !context.time.isKnown, !context.isSoleOwner {
+            return "synchronising its clock with the other members"
+        }
+        if replica.recoveringCount > 0 {
+            return "recovering \(replica.recoveringCount) partitions from their other owners"
+                + (recovery.lacksSpace(replica) ? ", but \(ReplicaRecovery.spaceAdvice)" : "")
+        }
+        return context.quorumLossReason ?? context.partitionLossReason
+    }
+
+    /// Replies to `request` with the member's report or with a failure. Throws if no query can be
+    /// made, which says nothing about the member's health.
+    package mutating func ask(
+        _ member: NodeID, for kind: StatusQueries.Report, _ request: RequestID
+    )
+        throws(Failure)
+    {
+        guard member != id else { return context.reply(report(kind), to: request) }
+        try statusQueries.ask(member, for: kind, request, &context)
+    }
+
+    mutating func report(_ report: StatusQueries.Report) -> Response {
+        switch report {
+        case .health:
+            var report = health
+            report.activity = context.activity
+            return .health(report)
+        case .repair:
+            return topology == nil ? .failure(notReadyFailure) : .repair(repairReport(of: nil))
+        case .settings:
+            let certificate = context.metrics.tls?.reports(at: context.now) ?? []
+            return .settings(context.flags.reports(in: topology) + certificate)
+        }
+    }
+
+    /// The timestamp below which this node has no write in flight. The purge horizon, up to which
+    /// tombstone GC blocks writes, never passes it (rule T1).
+    ///
+    /// Every earlier write from this node has reached all of its replicas, or has been abandoned
+    /// and left to anti-entropy. Hints do not hold the watermark back: replicas reject a hint below
+    /// the purge horizon, and if one replica has already accepted it, anti-entropy copies it to the
+    /// rest.
+    var watermark: HybridTimestamp {
+        var lowest = max(context.clock.latest, HybridTimestamp(context.now.wall))
+        // A ballot is older than the writes that began during its phase 1.
+        let oldest = writes.fastPath.indices.filter { !writes.fastPath.isFinished(at: $0) }
+            .map { writes.fastPath[$0].version.clock }.min()
+        let timestamps = [
+            oldest, writes.generalPath.lowestTimestamp, atomicCommands.lowestBallot,
+            replica.promises.lowestTransactionBallot,
+        ]
+        for timestamp in timestamps.compactMap({ $0 }) {
+            lowest = min(lowest, HybridTimestamp(rawValue: max(1, timestamp.rawValue) - 1))
+        }
+        return lowest
+    }
+}
