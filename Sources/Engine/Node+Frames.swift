@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineTransport
 
-/// Dispatch of frames from peers to the `PeerMessage` type of their kind.
+/// Frames from peers.
 extension Node {
     /// Handles a frame from a peer. A malformed or unknown frame is counted and dropped.
     mutating func onFrame(
@@ -28,12 +28,10 @@ extension Node {
         let isValid =
             header.trace.span != 0 || context.spans.hasCalls
             ? receiveTraced(kind, body, envelope)
-            : kind.messageType.receive(body, envelope, at: &self)
+            : IncomingMessage(kind, body, envelope).deliver(to: &self)
         if !isValid { context.metrics.invalidFrames += 1 }
     }
-}
 
-extension Node {
     /// Counts and logs an invalid frame. The caller closes the connection.
     package mutating func record(invalidFrame reason: String, from address: String) {
         context.metrics.invalidFrames += 1

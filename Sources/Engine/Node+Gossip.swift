@@ -52,19 +52,3 @@ extension Node {
         seekTopology()
     }
 }
-
-/// Carries a `GossipStreamMessage`, which the membership protocol decodes itself.
-enum MembershipMessage: PeerMessage {
-    static let kind = PeerMessageKind.membership
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        var isMessage = false
-        node.stepGossip {
-            isMessage = $0.receive(
-                stream: Array(body)[...], from: envelope.sender, now: $1, into: &$2)
-        }
-        return isMessage
-    }
-}

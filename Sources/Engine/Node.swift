@@ -290,7 +290,8 @@ package struct Node: ~Copyable {
         case .metadataChanged:
             formation.updateMetadata(&context, replica)
             reporter.broadcastIfChanged(&context, replica)
-        case .message(let message, let envelope): message.deliver(envelope, to: &self)
+        case .message(let message, let envelope):
+            IncomingMessage(message, envelope).deliver(to: &self)
         case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
         case .read(let request): reads.read(request, &context, &replica)
         case .localCopyConfirmed(let queue):

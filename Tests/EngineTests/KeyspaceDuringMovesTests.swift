@@ -36,8 +36,9 @@ struct KeyspaceDuringMovesTests {
             for flushID in flushIDs {
                 test.change {
                     let header = $0.context.header(of: .flushReply, request: flushID)
-                    FlushReplyMessage(isForPhaseOne: isForPhaseOne).deliver(
-                        MessageEnvelope(header: header, sender: owner, deadline: nil), to: &$0)
+                    let envelope = MessageEnvelope(header: header, sender: owner, deadline: nil)
+                    IncomingMessage(FlushReplyMessage(isForPhaseOne: isForPhaseOne), envelope)
+                        .deliver(to: &$0)
                 }
             }
             _ = cluster.exchange()

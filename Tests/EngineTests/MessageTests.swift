@@ -11,7 +11,15 @@ import Testing
 struct MessageTests {
     @Test("each frame kind maps to the message type of that kind")
     func kinds() {
-        for kind in PeerMessageKind.allCases { #expect(kind.messageType.kind == kind) }
+        let test = TestNode()
+        // Decoding a frame as the type of another kind fails a precondition.
+        for kind in PeerMessageKind.allCases {
+            let header = FrameHeader(kind: kind.rawValue, requestID: 1)
+            let body = UnsafeRawBufferPointer(start: nil, count: 0)
+            test.change { $0.onFrame(header, body, from: .none) }
+        }
+        let frames = test.node.metrics.frames
+        #expect(frames == UInt64(PeerMessageKind.allCases.count))
     }
 
     @Test("a message round-trips at any memory alignment", arguments: MessageKind.all)

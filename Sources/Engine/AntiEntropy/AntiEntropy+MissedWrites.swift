@@ -29,10 +29,6 @@ struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
         else { return nil }
         self.init(NodeID(high: high, low: low), partitions)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.antiEntropy.handleBehind(self, &node.context, &node.replica)
-    }
 }
 
 /// Handling of owners that missed writes. A coordinator that does not own a partition cannot repair

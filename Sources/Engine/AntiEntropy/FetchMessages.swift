@@ -56,11 +56,6 @@ enum AntiEntropyFetchMessage: DecodablePeerMessage, Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.antiEntropy.handleFetch(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
 }
 
 /// The result of merging the records fetched in an anti-entropy exchange.
@@ -81,9 +76,7 @@ enum AntiEntropyFetchResult: UInt8 {
 
 /// Reply to `AntiEntropyFetchMessage`: a status and the sender's purge horizons, followed by
 /// concatenated records in their storage encoding.
-struct AntiEntropyFetchReplyMessage: PeerMessage {
-    static let kind = PeerMessageKind.fetchReply
-
+struct AntiEntropyFetchReplyMessage {
     enum Status: UInt8 {
         /// More pages follow.
         case page = 0
@@ -122,14 +115,6 @@ struct AntiEntropyFetchReplyMessage: PeerMessage {
         let records = UnsafeRawBufferPointer(rebasing: body[(prefix.count - reader.remaining)...])
         return (AntiEntropyFetchReplyMessage(status, horizons), records)
     }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.antiEntropy.handleFetchReply(
-            body, envelope.request, from: envelope.sender, &node.context, &node.replica)
-        return true
-    }
 }
 
 /// Lists the IDs of entries that the sender has and the receiver lacks, so that the receiver can
@@ -151,10 +136,5 @@ struct AntiEntropyOfferMessage: DecodablePeerMessage, Equatable {
         var reader = ByteReader(Array(body))
         guard let entryIDs = reader.readEntryIDs(), reader.remaining == 0 else { return nil }
         self.init(entryIDs)
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.antiEntropy.handleOffer(
-            self, envelope.request, from: envelope.sender, &node.context, node.replica)
     }
 }

@@ -67,13 +67,6 @@ struct MerkleCompareMessage: DecodablePeerMessage, Equatable {
         default: return nil
         }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        // Nodes in different epochs may disagree on the partitions that they share.
-        guard envelope.header.epoch == node.context.epoch else { return }
-        node.antiEntropy.handleCompare(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
 }
 
 /// Reply to `MerkleCompareMessage`: the roots are equal, the sender's branch hashes if they are
@@ -116,12 +109,6 @@ enum MerkleCompareReplyMessage: DecodablePeerMessage, Equatable {
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        guard envelope.header.epoch == node.context.epoch else { return }
-        node.antiEntropy.handleCompareReply(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 

@@ -61,11 +61,6 @@ enum SketchMessage: DecodablePeerMessage, Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.antiEntropy.handleSketch(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
 }
 
 /// Reply to `SketchMessage`: the digests are equal, the full list of entry IDs, more coded symbols,
@@ -121,11 +116,6 @@ enum SketchReplyMessage: DecodablePeerMessage, Equatable {
         default: return nil
         }
         guard reader.remaining == 0 else { return nil }
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.antiEntropy.handleSketchReply(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 

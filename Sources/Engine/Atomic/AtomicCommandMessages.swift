@@ -27,19 +27,6 @@ struct ForwardCommandMessage: DecodablePeerMessage {
         }
         self.init(command, on: key)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let (header, sender) = (envelope.header, envelope.sender)
-        guard node.atomicCommands.isNew(frame: header.requestID, from: sender, node.context) else {
-            return
-        }
-        let item = ForwardBatchMessage.Item(
-            sentAt: HybridTimestamp(rawValue: header.clock), timeout: header.deadline, key: key,
-            command: command)
-        node.atomicCommands.handleForward(
-            item, header.requestID, from: sender, epoch: header.epoch, isFromBatch: false,
-            &node.context, &node.replica)
-    }
 }
 
 /// `forwardReply`: the proposer's response to a forwarded command, to be relayed to the client.
@@ -62,35 +49,12 @@ struct ForwardCommandReplyMessage: DecodablePeerMessage {
         guard let response = try? Response(decoding: body) else { return nil }
         self.response = response
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.atomicCommands.handleForwardReply(
-            response, of: envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
-}
-
-extension PaxosPrepareMessage: PeerMessage {
-    static let kind = PeerMessageKind.prepare
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        guard let (promise, key) = decode(body) else { return false }
-        node.receiveRead(of: key, prepare: promise, wantsValue: promise.wantsValue, envelope)
-        return true
-    }
 }
 
 /// `prepareRejected`: the replica rejects a Paxos prepare, because it has promised the key to
 /// another command.
 struct PrepareRejectedMessage: EmptyMessage {
     static let kind = PeerMessageKind.prepareRejected
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.reads.fail(
-            .refused(.conflict), of: envelope.request, from: envelope.sender, &node.context,
-            &node.replica)
-    }
 }
 
 /// `promiseRelease`: releases a promise on a replica, because the command will not write. The body
@@ -108,9 +72,5 @@ struct PromiseReleaseMessage: DecodablePeerMessage {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard let (promise, key) = PaxosPrepareMessage.decode(body) else { return nil }
         self.init(promise.ballot, on: Key(Array(key)))
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.replica.releasePromise(ballot, on: key, Partition(of: key))
     }
 }

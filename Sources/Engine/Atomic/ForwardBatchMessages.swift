@@ -5,9 +5,7 @@ import GrepvineTransport
 // request ID.
 
 /// `forwardBatch`: atomic commands for the proposer of their keys.
-enum ForwardBatchMessage: PeerMessage {
-    static let kind = PeerMessageKind.forwardBatch
-
+enum ForwardBatchMessage {
     /// The size in bytes above which a command or a reply gets its own frame.
     static let maxItemSize = 64 << 10
 
@@ -33,28 +31,6 @@ enum ForwardBatchMessage: PeerMessage {
                 writer.write(raw: argument)
             }
         }
-    }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        guard body.count >= 8 else { return false }
-        guard
-            node.atomicCommands.isNew(frame: body.word(at: 0), from: envelope.sender, node.context)
-        else { return true }
-        var reader = BatchItemReader(body)
-        var previous = AtomicCommand.noOp
-        while reader.remaining > 0 {
-            guard let id = reader.word(), let item = Item(from: &reader, after: previous) else {
-                return false
-            }
-            previous = item.command
-            _ = node.context.clock.observe(item.sentAt, at: node.context.now.wall)
-            node.atomicCommands.handleForward(
-                item, id, from: envelope.sender, epoch: envelope.header.epoch, isFromBatch: true,
-                &node.context, &node.replica)
-        }
-        return true
     }
 }
 
@@ -82,13 +58,48 @@ extension ForwardBatchMessage.Item {
     }
 }
 
-/// `forwardBatchReply`: the responses to forwarded commands, each with a 4-byte length. A response
-/// is a `CompactReply`, or encoded as in `forwardReply`.
-enum ForwardBatchReplyMessage: PeerMessage {
-    static let kind = PeerMessageKind.forwardBatchReply
+extension AtomicCommandCoordinator {
+    /// Handles a command that has a frame of its own.
+    mutating func handleForward(
+        _ message: ForwardCommandMessage, _ envelope: MessageEnvelope, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let (header, sender) = (envelope.header, envelope.sender)
+        guard isNew(frame: header.requestID, from: sender, context) else { return }
+        let item = ForwardBatchMessage.Item(
+            sentAt: HybridTimestamp(rawValue: header.clock), timeout: header.deadline,
+            key: message.key, command: message.command)
+        handleForward(
+            item, header.requestID, from: sender, epoch: header.epoch, isFromBatch: false, &context,
+            &replica)
+    }
 
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
+    /// Returns false if the body is malformed.
+    mutating func handleForwardBatch(
+        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        guard body.count >= 8 else { return false }
+        guard isNew(frame: body.word(at: 0), from: envelope.sender, context) else { return true }
+        var reader = BatchItemReader(body)
+        var previous = AtomicCommand.noOp
+        while reader.remaining > 0 {
+            guard let id = reader.word(),
+                let item = ForwardBatchMessage.Item(from: &reader, after: previous)
+            else { return false }
+            previous = item.command
+            _ = context.clock.observe(item.sentAt, at: context.now.wall)
+            handleForward(
+                item, id, from: envelope.sender, epoch: envelope.header.epoch, isFromBatch: true,
+                &context, &replica)
+        }
+        return true
+    }
+
+    /// Returns false if the body is malformed.
+    mutating func handleForwardBatchReply(
+        _ body: UnsafeRawBufferPointer, from sender: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> Bool {
         var reader = BatchItemReader(body)
         while reader.remaining > 0 {
@@ -96,9 +107,8 @@ enum ForwardBatchReplyMessage: PeerMessage {
                 let response = CompactReply.response(decoding: bytes)
             else { return false }
             // The frame's header has the proposer's clock from before the later rounds.
-            _ = node.context.clock.observe(response.version.clock, at: node.context.now.wall)
-            node.atomicCommands.handleForwardReply(
-                response, of: id, from: envelope.sender, &node.context, &node.replica)
+            _ = context.clock.observe(response.version.clock, at: context.now.wall)
+            handleForwardReply(response, of: id, from: sender, &context, &replica)
         }
         return true
     }

@@ -45,12 +45,6 @@ struct ForwardedCommandOutcomeQuery: DecodablePeerMessage, Equatable {
         version = reported == .zero ? nil : reported
         key = Key(Array(body[Self.headerSize...]))
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let reply = node.replica.handleOutcomeQuery(
-            self, for: envelope.sender, epoch: envelope.header.epoch, node.context)
-        _ = node.context.send(reply, envelope.request, to: envelope.sender)
-    }
 }
 
 /// `outcomeReply`: a replica's reply to an `ForwardedCommandOutcomeQuery`.
@@ -91,10 +85,5 @@ enum OutcomeReply: DecodablePeerMessage, Equatable {
         case (2, 24...): self = .accepted(body.version(at: 8), response: Array(body[24...]))
         default: return nil
         }
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.atomicCommands.handleOutcomeReply(
-            self, of: envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }

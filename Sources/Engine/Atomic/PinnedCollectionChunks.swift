@@ -64,8 +64,4 @@ struct ChunksPinnedMessage: DecodablePeerMessage, Equatable {
         guard Key.validationError(bytes) == nil else { return nil }
         collection = Key(bytes)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.atomicCommands.pinnedChunks.pin(allChunksOf: collection, now: node.context.now.instant)
-    }
 }

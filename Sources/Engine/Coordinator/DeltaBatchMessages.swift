@@ -5,9 +5,7 @@ import GrepvineTransport
 /// `deltaBatch`: an `acceptBatch` in which each value is a difference from a *base*, a record that
 /// the replica probably stores (design decision 0091). The replica rebuilds each record, so it
 /// stores and compares complete records.
-enum DeltaBatchMessage: PeerMessage {
-    static let kind = PeerMessageKind.deltaBatch
-
+enum DeltaBatchMessage {
     /// The part of an item that follows its ID. Its byte strings point into a frame.
     struct Item {
         let baseKey: UnsafeRawBufferPointer
@@ -48,13 +46,6 @@ enum DeltaBatchMessage: PeerMessage {
             record.write(zeroes: -record.bytes.count & 7)
             return true
         }
-    }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.replica.handleDeltaBatch(
-            body, from: envelope.sender, epoch: envelope.header.epoch, &node.context)
     }
 }
 
@@ -105,8 +96,4 @@ struct RecordDelta {
 /// record.
 struct DeltaBaseMissingMessage: EmptyMessage {
     static let kind = PeerMessageKind.deltaBaseMissing
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.writes.resend(envelope.request, to: envelope.sender, &node.context, &node.replica)
-    }
 }

@@ -6,9 +6,7 @@ import GrepvineTransport
 // request ID. Replicas answer them as they answer `versionBatch` and `writeBatch`.
 
 /// `prepareBatch`: requests a promise and the stored version for each of a list of keys.
-enum PrepareBatchMessage: PeerMessage {
-    static let kind = PeerMessageKind.prepareBatch
-
+enum PrepareBatchMessage {
     /// The part of an item that follows the length-prefixed key: the ballot, a flag, and the
     /// transaction's ID if the flag is 1.
     struct Suffix {
@@ -46,19 +44,10 @@ enum PrepareBatchMessage: PeerMessage {
             store(transaction.ballot.origin, 33)
         }
     }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.replica.handlePrepareBatch(
-            body, from: envelope.sender, epoch: envelope.header.epoch, &node.context)
-    }
 }
 
 /// `acceptBatch`: records for a replica to store, each under the ballot that is its version.
-enum AcceptBatchMessage: PeerMessage {
-    static let kind = PeerMessageKind.acceptBatch
-
+enum AcceptBatchMessage {
     /// The part of an item that follows the record: the admission (1 byte), and the replies to
     /// forwarded commands with a 4-byte length.
     struct Suffix {
@@ -94,12 +83,5 @@ enum AcceptBatchMessage: PeerMessage {
             UnsafeMutableRawBufferPointer(start: start + 5, count: replies.count).copyMemory(
                 from: replies)
         }
-    }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.replica.handleAcceptBatch(
-            body, from: envelope.sender, epoch: envelope.header.epoch, &node.context)
     }
 }

@@ -56,18 +56,6 @@ extension LocalReplica {
     }
 }
 
-/// Notifies an owner of the versions that the sender has evicted. The body is a sequence of
-/// `PeerEvictionNotice`s.
-enum EvictMessage: PeerMessage {
-    static let kind = PeerMessageKind.evict
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.replica.handleEvict(body, from: envelope.sender, &node.context)
-    }
-}
-
 extension NodeContext {
     /// Sends encoded eviction notices, best effort. An unreachable owner learns of the evictions
     /// through anti-entropy.

@@ -72,15 +72,6 @@ struct GrepOpenMessage: DecodablePeerMessage, Equatable {
         self.unconfirmed = unconfirmed
         self.query.restriction = scope.map(GrepRestriction.init(onReplicas:))
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let now = node.now.instant
-        let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
-        node.greps.onGrepOpen(
-            self, envelope.request, from: envelope.sender, epoch: envelope.header.epoch,
-            budget: budget, &node.context,
-            node.replica)
-    }
 }
 
 extension KeyScope {
@@ -212,11 +203,6 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     private static let packedFlag: UInt8 = 0x40
     private static let budgetFlag: UInt8 = 0x20
     private static let allFlags = truncatedFlag | packedFlag | budgetFlag
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.greps.onGrepBatch(
-            self, of: envelope.request, epoch: envelope.header.epoch, &node.context, node.replica)
-    }
 }
 
 extension SearchStats {
@@ -248,17 +234,9 @@ struct GrepNextMessage: DecodablePeerMessage {
         guard body.count == 8 else { return nil }
         batch = body.word(at: 0)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.greps.onGrepNext(envelope.request, batch: batch, from: envelope.sender, &node.context)
-    }
 }
 
 /// Cancels a search on a replica.
 struct GrepCancelMessage: EmptyMessage {
     static let kind = PeerMessageKind.grepCancel
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.greps.onGrepCancel(envelope.request, from: envelope.sender, &node.context)
-    }
 }

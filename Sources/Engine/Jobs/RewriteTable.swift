@@ -68,8 +68,4 @@ struct JobNotice: DecodablePeerMessage, Equatable {
             rewrites.append(RewriteTable.Rewrite(version: version, original: original))
         }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.jobs.handle(self, node.context)
-    }
 }

@@ -46,21 +46,4 @@ struct KeyringStateMessage: DecodablePeerMessage, Hashable {
         ring = KeyringMetadata(number: number, keys: keys, primary: KeyID(rawValue: primary))
         guard ring != nil else { return nil }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.keyring.onKeyringState(self, envelope.request, from: envelope.sender, &node.context)
-    }
-}
-
-/// Carries a keyring and its secret keys in an encrypted `KeyringEnvelope`, which only the runtime
-/// can decrypt.
-enum KeyringOfferMessage: PeerMessage {
-    static let kind = PeerMessageKind.keyringOffer
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.keyring.onKeyringOffer(body, envelope.request, from: envelope.sender, &node.context)
-        return true
-    }
 }

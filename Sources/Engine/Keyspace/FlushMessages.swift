@@ -15,11 +15,6 @@ struct FlushMessage: DecodablePeerMessage, Equatable {
         guard let message = WatermarkReplyMessage(decoding: body) else { return nil }
         limit = message.watermark
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.flushes.handleFlush(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
 }
 
 /// Acknowledges a `FlushMessage` once the sender has carried it out.
@@ -37,9 +32,5 @@ struct FlushReplyMessage: DecodablePeerMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard body.isEmpty || body.elementsEqual([1]) else { return nil }
         isForPhaseOne = !body.isEmpty
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.flushes.handleFlushReply(self, envelope, &node.context, &node.replica)
     }
 }

@@ -132,12 +132,6 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.keyspaceQueries.onKeys(
-            self, envelope.request, from: envelope.sender, epoch: envelope.header.epoch,
-            &node.context, node.replica)
-    }
 }
 
 extension KeyspaceQueryResult: DecodablePeerMessage {
@@ -174,11 +168,5 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
             totals[ContentType(rawValue: type)] = PrefixStatistics.Totals(
                 keys: keys, expiringKeys: expiring, bytes: bytes)
         }
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.keyspaceQueries.onKeysReply(
-            self, envelope.request, from: envelope.sender, epoch: envelope.header.epoch,
-            &node.context, node.replica)
     }
 }

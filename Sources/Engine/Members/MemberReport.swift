@@ -101,13 +101,4 @@ struct MemberReportMessage: DecodablePeerMessage, Equatable {
             markers[member] = marker
         }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        if node.reporter.handle(self, from: envelope.sender, &node.context) {
-            node.register.forgetVotes(&node.context)
-            node.recovery.startForOldCopy(
-                seenBy: envelope.sender, &node.context, &node.replica)
-        }
-        if node.context.topology == nil { node.seekTopology() }
-    }
 }

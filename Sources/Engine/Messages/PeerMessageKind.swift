@@ -1,7 +1,5 @@
-import GrepvineTransport
-
 /// The type of a message between nodes. The raw values are part of the wire format and are never
-/// reused.
+/// reused. Each item of a batch starts with its 8-byte request ID (design decision 0040).
 package enum PeerMessageKind: UInt8, CaseIterable {
     case write = 32
     case writeReply = 33
@@ -32,7 +30,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case keys = 52
     case keysReply = 53
     /// Key rotation: the IDs of a node's gossip keys (`keyringState`), or its encrypted keyring
-    /// (`keyringOffer`).
+    /// (`keyringOffer`), a `KeyringEnvelope` that only the runtime can decrypt.
     case keyringState = 56
     case keyringOffer = 57
     /// A `GossipStreamMessage`: membership traffic sent over TCP.
@@ -48,7 +46,7 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case horizonAck = 63
     case horizonSynced = 124
     case horizonStable = 64
-    /// Reports the versions that an owner has evicted.
+    /// Reports the versions that an owner has evicted, as a sequence of `PeerEvictionNotice`s.
     case evict = 65
     /// Notifies an owner that it may have missed writes.
     case behind = 66
@@ -69,16 +67,16 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// A Pub/Sub message, and the number of subscribers that received it.
     case publish = 76
     case publishReply = 77
-    /// A batch of fast-path writes, and the IDs of those that the replica accepted.
+    /// A batch of fast-path writes in their storage encoding, and the IDs of the accepted ones.
     case writeBatch = 78
     case writeBatchReply = 79
-    /// A batch of fast-path requests for the versions of keys, and the replies.
+    /// A batch of fast-path requests for the versions of length-prefixed keys, and 16 bytes each.
     case versionBatch = 80
     case versionBatchReply = 81
     /// PUBSUB: requests a node's subscriber counts for channels or patterns.
     case subscribers = 82
     case subscribersReply = 83
-    /// A batch of fast-path requests for the values of keys, and the values found.
+    /// A batch of fast-path requests for the values of length-prefixed keys, and the records found.
     case readBatch = 84
     case readBatchReply = 85
     /// Outcome recovery: asks whether a forwarded command was applied before its proposer failed.
@@ -119,7 +117,8 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     /// Batches of Paxos phases 1 and 2. The replies are `versionBatchReply` and `writeBatchReply`.
     case prepareBatch = 113
     case acceptBatch = 114
-    /// A batch of forwarded atomic commands, and their replies.
+    /// A batch of forwarded atomic commands, and their replies. Each reply has a 4-byte length, and
+    /// is a `CompactReply` or encoded as in `forwardReply`.
     case forwardBatch = 115
     case forwardBatchReply = 116
     /// Accepts whose values are differences from earlier records, and the request for a full one.
@@ -132,95 +131,6 @@ package enum PeerMessageKind: UInt8, CaseIterable {
 }
 
 extension PeerMessageKind {
-    /// The type that decodes and handles messages of this kind. The exhaustive switch ensures that
-    /// every kind has one.
-    var messageType: any PeerMessage.Type {
-        switch self {
-        case .write: WriteMessage.self
-        case .writeReply: WriteReplyMessage.self
-        case .read: ReadMessage.self
-        case .readReply: ReadReplyMessage.self
-        case .topologyPull: TopologyPullMessage.self
-        case .topology: TopologyMessage.self
-        case .partialFrame: PartialFrameMessage.self
-        case .merkleCompare: MerkleCompareMessage.self
-        case .merkleCompareReply: MerkleCompareReplyMessage.self
-        case .pull: RecoveryPullMessage.self
-        case .pullReply: RecoveryPullReplyMessage.self
-        case .sketch: SketchMessage.self
-        case .sketchReply: SketchReplyMessage.self
-        case .fetch: AntiEntropyFetchMessage.self
-        case .fetchReply: AntiEntropyFetchReplyMessage.self
-        case .grepOpen: GrepOpenMessage.self
-        case .grepNext: GrepNextMessage.self
-        case .grepCancel: GrepCancelMessage.self
-        case .grepBatch: GrepBatchMessage.self
-        case .keys: KeyspaceQueryMessage.self
-        case .keysReply: KeyspaceQueryResult.self
-        case .keyringState: KeyringStateMessage.self
-        case .keyringOffer: KeyringOfferMessage.self
-        case .membership: MembershipMessage.self
-        case .offer: AntiEntropyOfferMessage.self
-        case .watermark: WatermarkMessage.self
-        case .watermarkReply: WatermarkReplyMessage.self
-        case .horizonPropose: HorizonProposeMessage.self
-        case .horizonAck: HorizonAckMessage.self
-        case .horizonSynced: HorizonSyncedMessage.self
-        case .horizonStable: HorizonStableMessage.self
-        case .evict: EvictMessage.self
-        case .behind: ReplicaBehindMessage.self
-        case .memberReport: MemberReportMessage.self
-        case .clock: ClockMessage.self
-        case .clockReply: ClockReplyMessage.self
-        case .prepare: PaxosPrepareMessage.self
-        case .prepareRejected: PrepareRejectedMessage.self
-        case .promiseRelease: PromiseReleaseMessage.self
-        case .forward: ForwardCommandMessage.self
-        case .forwardReply: ForwardCommandReplyMessage.self
-        case .flush: FlushMessage.self
-        case .flushReply: FlushReplyMessage.self
-        case .publish: PublishMessage.self
-        case .publishReply: PublishReplyMessage.self
-        case .writeBatch: WriteBatchMessage.self
-        case .writeBatchReply: WriteBatchReplyMessage.self
-        case .versionBatch: VersionBatchMessage.self
-        case .versionBatchReply: VersionBatchReplyMessage.self
-        case .subscribers: SubscribersMessage.self
-        case .subscribersReply: SubscribersReplyMessage.self
-        case .readBatch: ReadBatchMessage.self
-        case .readBatchReply: ReadBatchReplyMessage.self
-        case .outcomeQuery: ForwardedCommandOutcomeQuery.self
-        case .outcomeReply: OutcomeReply.self
-        case .spaceQuery: SpaceQueryMessage.self
-        case .spaceReply: SpaceReplyMessage.self
-        case .transactionProgress: TransactionProgressMessage.self
-        case .chunksPinned: ChunksPinnedMessage.self
-        case .rebalanceReport: RebalanceReport.self
-        case .registerRequest: RegisterRequest.self
-        case .registerReply: RegisterReply.self
-        case .journalSubscribe: JournalSubscribeMessage.self
-        case .journalCredit: JournalCreditMessage.self
-        case .journalCancel: JournalCancelMessage.self
-        case .journalBatch: JournalBatchMessage.self
-        case .journalInspect: JournalInspectMessage.self
-        case .journalInspectReply: JournalInspectReply.self
-        case .journalActivation: JournalActivationMessage.self
-        case .journalProbe: JournalProbeMessage.self
-        case .journalProbeReply: JournalProbeReply.self
-        case .statusQuery: StatusQueryMessage.self
-        case .statusReply: StatusReplyMessage.self
-        case .jobNotice: JobNotice.self
-        case .prepareBatch: PrepareBatchMessage.self
-        case .acceptBatch: AcceptBatchMessage.self
-        case .forwardBatch: ForwardBatchMessage.self
-        case .forwardBatchReply: ForwardBatchReplyMessage.self
-        case .deltaBatch: DeltaBatchMessage.self
-        case .deltaBaseMissing: DeltaBaseMissingMessage.self
-        case .track: TrackMessage.self
-        case .invalidate: InvalidateMessage.self
-        }
-    }
-
     /// Whether messages of this kind belong to a read or write, for which a client is usually
     /// waiting.
     var isClientTraffic: Bool {

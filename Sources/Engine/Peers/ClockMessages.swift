@@ -4,11 +4,6 @@ import GrepvineTransport
 /// Requests a peer's wall-clock time and cluster time.
 struct ClockMessage: EmptyMessage {
     static let kind = PeerMessageKind.clock
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.reporter.sendReport(to: envelope.sender, &node.context, node.replica)
-        node.clockSync.onClock(envelope.request, to: envelope.sender, &node.context)
-    }
 }
 
 /// Reply to `ClockMessage` with the sender's wall-clock time and, if it knows it, the cluster time.
@@ -34,11 +29,5 @@ struct ClockReplyMessage: DecodablePeerMessage, Equatable {
         let times = [0, 16].map { WallTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
         reading = ClusterTime.ClockReading(
             wall: times[0], clusterTime: body.word(at: 8) == 1 ? times[1] : nil)
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.clockSync.onClockReply(
-            self, to: envelope.request, timestamp: HybridTimestamp(rawValue: envelope.header.clock),
-            from: envelope.sender, &node.context, &node.replica)
     }
 }

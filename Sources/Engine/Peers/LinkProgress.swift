@@ -16,11 +16,6 @@ struct LinkProgress {
 /// Tells a peer that part of one of its frames has arrived.
 struct PartialFrameMessage: EmptyMessage {
     static let kind = PeerMessageKind.partialFrame
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        guard let index = node.context.peers.position(of: envelope.sender) else { return }
-        node.context.recordDelivery(at: index)
-    }
 }
 
 /// Timeouts that allow for a slow link (rule A4).

@@ -55,10 +55,6 @@ struct SubscribersMessage: DecodablePeerMessage {
         default: return nil
         }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.pubSub.onSubscribers(self, envelope.request, from: envelope.sender, &node.context)
-    }
 }
 
 /// Reply to `SubscribersMessage` with the number of subscribers to each channel or pattern.
@@ -91,11 +87,6 @@ struct SubscribersReplyMessage: DecodablePeerMessage, Equatable {
             }
             counts[Array(name)] = count
         }
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.pubSub.onSubscribersReply(
-            self, envelope.request, from: envelope.sender, &node.context)
     }
 }
 

@@ -28,11 +28,6 @@ struct PublishMessage: DecodablePeerMessage, Equatable {
         else { return nil }
         self.init(channel: Array(channel), payload: Array(payload))
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.pubSub.onPublish(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
 }
 
 /// Reply to `PublishMessage` with the number of subscribers that received it.
@@ -52,9 +47,5 @@ struct PublishReplyMessage: DecodablePeerMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count == 8, body.word(at: 0) <= ByteReader.maxCount else { return nil }
         count = Int(body.word(at: 0))
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.pubSub.onPublishReply(self, envelope.request, from: envelope.sender, &node.context)
     }
 }

@@ -67,11 +67,6 @@ struct RebalanceReport: DecodablePeerMessage, Equatable {
         capacityBytes = capacity == 0 ? nil : capacity
         (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.rebalancer.record(self, of: envelope.sender, node.context)
-        node.rebalancer.scheduleWake(node.context)
-    }
 }
 
 extension RebalanceReport {

@@ -81,12 +81,6 @@ struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
         guard hasFingerprints == 1 else { return }
         fingerprints = stride(from: 52, to: body.count, by: 8).map { body.word(at: $0) }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        guard let reply = node.replica.handlePull(self, epoch: envelope.header.epoch, &node.context)
-        else { return }
-        _ = node.context.send(.pullReply, envelope.request, reply, to: envelope.sender)
-    }
 }
 
 /// The eviction history of one partition: key hashes, each with the timestamp up to which that key
@@ -106,9 +100,7 @@ struct EvictionList {
 /// their storage encoding. In the header's second word, bit 0 means that another page follows,
 /// bit 1 that the sender is recovering, bit 2 that it serves clients, bit 3 that it withholds
 /// roots, and the upper half is the number of skipped keys.
-struct RecoveryPullReplyMessage: PeerMessage {
-    static let kind = PeerMessageKind.pullReply
-
+struct RecoveryPullReplyMessage {
     /// What the sender has found.
     enum Status: UInt64 {
         case equal = 0
@@ -206,14 +198,6 @@ struct RecoveryPullReplyMessage: PeerMessage {
             list.entries.append((body.word(at: offset), clock))
         }
         return (list, end)
-    }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        node.recovery.handlePullReply(
-            body, envelope.request, from: envelope.sender, &node.context, &node.replica)
-        return true
     }
 }
 

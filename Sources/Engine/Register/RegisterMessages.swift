@@ -25,10 +25,6 @@ struct RegisterRequest: DecodablePeerMessage, Equatable {
         else { return nil }
         self.init(phase, votes)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.register.handleRequest(self, envelope, &node.context)
-    }
 }
 
 /// `registerReply`: a council member's votes after it has handled a `RegisterRequest`. The body is
@@ -46,9 +42,5 @@ struct RegisterReply: DecodablePeerMessage, Equatable {
         guard !body.isEmpty else { return }
         guard let votes = RegisterVotes(decoding: body) else { return nil }
         self.votes = votes
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.register.handleReply(self, envelope, &node.context)
     }
 }

@@ -58,11 +58,6 @@ struct StatusQueryMessage: DecodablePeerMessage {
     }
 
     func encoded() -> [UInt8] { [report.rawValue] }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let reply = StatusReplyMessage(response: node.report(report))
-        _ = node.context.send(reply, envelope.request, to: envelope.sender)
-    }
 }
 
 struct StatusReplyMessage: DecodablePeerMessage {
@@ -78,8 +73,4 @@ struct StatusReplyMessage: DecodablePeerMessage {
     }
 
     func encoded() -> [UInt8] { response.encoded() }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.statusQueries.finish(envelope.request, response, &node.context)
-    }
 }

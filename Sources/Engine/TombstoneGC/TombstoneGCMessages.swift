@@ -4,11 +4,6 @@ import GrepvineTransport
 /// Asks a member for its watermark: the timestamp below which it has no writes in flight.
 struct WatermarkMessage: EmptyMessage {
     static let kind = PeerMessageKind.watermark
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let reply = WatermarkReplyMessage(node.watermark)
-        _ = node.context.send(reply, envelope.request, to: envelope.sender)
-    }
 }
 
 /// Carries the sender's watermark. Every write that the sender coordinated below this timestamp has
@@ -29,11 +24,6 @@ struct WatermarkReplyMessage: DecodablePeerMessage, Equatable {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count == 8 else { return nil }
         watermark = HybridTimestamp(rawValue: body.word(at: 0))
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.tombstoneGC.handleWatermarkReply(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -63,14 +53,6 @@ struct HorizonProposeMessage: DecodablePeerMessage, Equatable {
             let limit = reader.readUInt64()
         else { return nil }
         self.init(partition, HybridTimestamp(rawValue: limit))
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        guard node.context.admits(epoch: envelope.header.epoch, for: partition),
-            !node.replica.moves.delaysPurge(of: partition, node.context)
-        else { return }
-        node.tombstoneGC.handlePropose(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
     }
 }
 
@@ -105,11 +87,6 @@ struct HorizonAckMessage: DecodablePeerMessage, Equatable {
         }
         guard reader.remaining == 0 else { return nil }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.tombstoneGC.handleAck(
-            self, envelope.request, from: envelope.sender, &node.context, &node.replica)
-    }
 }
 
 /// Second reply to `HorizonProposeMessage`: the sender has the round and its records on disk.
@@ -131,10 +108,6 @@ struct HorizonSyncedMessage: DecodablePeerMessage {
         guard body.count == 2, let partition = reader.readPartition() else { return nil }
         self.init(partition)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.tombstoneGC.handleSynced(partition, envelope.request, from: envelope.sender)
-    }
 }
 
 /// Completes a tombstone GC round: all participants hold the same records up to the proposed
@@ -154,10 +127,6 @@ struct HorizonStableMessage: DecodablePeerMessage {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard let round = HorizonProposeMessage(decoding: body) else { return nil }
         self.round = round
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.replica.completePurgeRound(round.partition, upTo: round.limit, &node.context)
     }
 }
 

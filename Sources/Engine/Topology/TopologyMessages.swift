@@ -4,10 +4,6 @@ import GrepvineTransport
 /// Requests the receiver's topology.
 struct TopologyPullMessage: EmptyMessage {
     static let kind = PeerMessageKind.topologyPull
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.context.sendTopology(to: envelope.sender)
-    }
 }
 
 /// Carries the sender's topology.
@@ -23,25 +19,6 @@ struct TopologyMessage: DecodablePeerMessage {
     init?(decoding body: UnsafeRawBufferPointer) {
         guard case .topology(let topology)? = try? Response(decoding: body) else { return nil }
         self.topology = topology
-    }
-
-    static func receive(
-        _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope, at node: inout Node
-    ) -> Bool {
-        // Every peer sends each new topology, so most of them need not be decoded.
-        guard envelope.header.epoch != node.context.epoch || node.context.topology?.plan == nil
-        else {
-            node.formation.stopWaiting(for: envelope.sender)
-            return true
-        }
-        guard let message = Self(decoding: body) else { return false }
-        message.deliver(envelope, to: &node)
-        return true
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.formation.stopWaiting(for: envelope.sender)
-        node.adopt(topology)
     }
 }
 

@@ -12,10 +12,10 @@ extension Node {
         context.spans.now = context.now.instant
         let server = beginServerSpan(kind, envelope)
         guard let span = server ?? caller(ofReply: kind, body, envelope) else {
-            return kind.messageType.receive(body, envelope, at: &self)
+            return IncomingMessage(kind, body, envelope).deliver(to: &self)
         }
         let outer = context.enter(span)
-        let isValid = kind.messageType.receive(body, envelope, at: &self)
+        let isValid = IncomingMessage(kind, body, envelope).deliver(to: &self)
         dispatchEvents()
         context.enter(outer)
         if let server, !server.isKept { server.end(isValid ? nil : .badRequest) }

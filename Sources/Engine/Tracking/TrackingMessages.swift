@@ -47,10 +47,6 @@ struct TrackMessage: DecodablePeerMessage, Equatable {
             keys.append(key)
         }
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.holders.handle(self, envelope, &node.context, &node.replica)
-    }
 }
 
 /// A message from an owner to a tracker: invalidations, and the answer to a heartbeat.
@@ -123,10 +119,6 @@ struct InvalidateMessage: DecodablePeerMessage, Equatable {
                 items.append(.invalidated(item, cause: cause))
             }
         }
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.tracker.handle(self, envelope, node.context)
     }
 }
 

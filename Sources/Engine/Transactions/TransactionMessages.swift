@@ -4,11 +4,6 @@ import GrepvineTransport
 /// `spaceQuery`: requests the space that the receiver has left for the writes of transactions.
 struct SpaceQueryMessage: EmptyMessage {
     static let kind = PeerMessageKind.spaceQuery
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let reply = SpaceReplyMessage(free: node.replica.freeSpace(node.context))
-        _ = node.context.send(reply, envelope.request, to: envelope.sender)
-    }
 }
 
 /// `spaceReply`: the number of bytes by which the sender's data and its log may still grow.
@@ -32,11 +27,6 @@ struct SpaceReplyMessage: DecodablePeerMessage, Equatable {
         else { return nil }
         free = ReplicaSpace(memory: memory, log: log)
     }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        node.atomicCommands.handleFreeSpace(
-            free, of: envelope.sender, for: envelope.request, &node.context, &node.replica)
-    }
 }
 
 /// `transactionProgress`: the coordinator of a large transaction has begun another step, so the
@@ -55,10 +45,5 @@ struct TransactionProgressMessage: DecodablePeerMessage, Equatable {
             return nil
         }
         transaction = record.id
-    }
-
-    func deliver(_ envelope: MessageEnvelope, to node: inout Node) {
-        let deadline = node.context.now.instant + node.context.timeouts.operation
-        node.atomicCommands.activeTransactions[transaction] = (envelope.sender, deadline)
     }
 }
