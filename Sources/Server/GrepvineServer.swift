@@ -1,4 +1,5 @@
 import CLinux
+import Glibc
 public import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
@@ -6,12 +7,6 @@ import GrepvineGossip
 import GrepvineScan
 import GrepvineStorage
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// A Grepvine node embedded in this process. A single event loop thread owns the node and its
 /// sockets.

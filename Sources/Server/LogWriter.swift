@@ -1,11 +1,6 @@
+import Glibc
 package import GrepvineDistCore
 package import GrepvineEngine
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Writes log events to a file descriptor, one per line, without blocking. If the reader falls
 /// behind, lines are dropped and a later line reports how many.
@@ -90,14 +85,6 @@ package struct LogWriter: Sendable {
         }
         line.append(UInt8(ascii: "\n"))
         // A failed write is ignored, because there is nowhere to report it.
-        _ = line.withUnsafeBytes { Self.writeBytes(descriptor, $0) }
-    }
-
-    private static func writeBytes(_ descriptor: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
-        #if canImport(Darwin)
-            Darwin.write(descriptor, bytes.baseAddress, bytes.count)
-        #else
-            Glibc.write(descriptor, bytes.baseAddress, bytes.count)
-        #endif
+        _ = line.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
     }
 }

@@ -1,11 +1,6 @@
+import Glibc
 import GrepvineEngine
 import GrepvineSimulation
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Runs one simulation per requested random seed, in parallel. Progress and failures go to stderr,
 /// and the summary goes to stdout.

@@ -1,10 +1,5 @@
+import Glibc
 import GrepvineSimulation
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 do throws(UsageError) {
     if CommandLine.arguments.dropFirst().first == "membership" {

@@ -1,12 +1,7 @@
+import Glibc
 package import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Writes a backup: a new directory of record files in the same format as the write-ahead log. The
 /// manifest is written last, so a directory without one is an incomplete backup.

@@ -1,8 +1,4 @@
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
+import Glibc
 
 /// A preallocated file that holds disk space for removing data from a full disk (design decision
 /// 0065). A removal appends to the log, and so does the compaction that frees the space afterwards.

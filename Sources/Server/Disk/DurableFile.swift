@@ -1,8 +1,4 @@
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
+import Glibc
 
 /// Reads and atomically replaces small files. A replacement writes a temporary file, renames it and
 /// syncs the directory.

@@ -1,10 +1,5 @@
+import Glibc
 import GrepvineDistCore
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// The list of log files that are newer than the checkpoint, stored in `records/new-files`. The
 /// checkpoint and this list together name every file that a restarting node must find (design

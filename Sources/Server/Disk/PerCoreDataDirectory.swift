@@ -1,8 +1,4 @@
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
+import Glibc
 
 /// Layout of the data directory of a process that runs one node per core: a subdirectory for each
 /// node and a `cores` file with their number. Each node stores its own partitions, so the number

@@ -1,12 +1,7 @@
+import Glibc
 package import GrepvineDistCore
 import GrepvineEngine
 package import GrepvineStorage
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// One write-ahead log file, loaded and validated. The file holds a header followed by the bytes of
 /// one memory segment.

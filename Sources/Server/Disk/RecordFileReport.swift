@@ -1,12 +1,7 @@
+import Glibc
 package import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Statistics and integrity findings for one record file, as shown by `grepvine inspect`. The node
 /// does not need to be running.

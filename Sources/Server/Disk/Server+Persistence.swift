@@ -1,13 +1,8 @@
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Writes the write-ahead log (WAL) and schedules fsyncs and checkpoints.
 extension Server {

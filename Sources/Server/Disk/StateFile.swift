@@ -1,13 +1,8 @@
 import COpenSSL
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// When a node with a data directory syncs its write-ahead log to disk, like `appendfsync` in
 /// Redis.

@@ -1,12 +1,7 @@
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// The checks that decide whether a node can load a log.
 extension WriteAheadLog {

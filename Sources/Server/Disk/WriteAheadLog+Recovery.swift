@@ -1,14 +1,9 @@
 import Dispatch
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Crash recovery: loads the log and the checkpoint of the previous boot.
 extension WriteAheadLog {

@@ -1,14 +1,9 @@
 import CPOSIX
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// The write-ahead log (WAL): one file per store segment, in the data directory's `records/`. The
 /// node's thread writes appended records before it sends anything that depends on them.

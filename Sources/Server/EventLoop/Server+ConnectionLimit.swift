@@ -1,14 +1,9 @@
 import CLinux
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Enforces `maxConnections` and the file descriptor limit.
 extension Server {

@@ -1,13 +1,8 @@
+import Glibc
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineStorage
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Worker thread for blocking disk I/O. It syncs write-ahead log files, writes checkpoints and
 /// deletes the files that a checkpoint makes obsolete.

@@ -1,8 +1,4 @@
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
+import Glibc
 
 /// A contiguous memory mapping to which records are appended. It is unmapped when the last
 /// reference is released, on any thread.
@@ -28,7 +24,7 @@ package final class MemorySegment: @unchecked Sendable {
         footprint = Self.footprint(of: bytes)
         capacity = footprint - Self.padding
         let address = mmap(
-            nil, footprint, PROT_READ | PROT_WRITE, MAP_PRIVATE | Self.anonymous, -1, 0)
+            nil, footprint, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
         guard let address, address != MAP_FAILED else { return nil }
         base = address
         use(hugePages: usesHugePages)
@@ -38,9 +34,7 @@ package final class MemorySegment: @unchecked Sendable {
     /// 4 KiB pages most accesses would also miss the TLB. The call has no effect where huge pages
     /// are unavailable.
     func use(hugePages: Bool) {
-        #if !canImport(Darwin)
-            madvise(base, footprint, hugePages ? MADV_HUGEPAGE : MADV_NOHUGEPAGE)
-        #endif
+        madvise(base, footprint, hugePages ? MADV_HUGEPAGE : MADV_NOHUGEPAGE)
     }
 
     /// Creates a segment backed by an unlinked file in `directory`, so that the kernel can page it
@@ -106,9 +100,4 @@ package final class MemorySegment: @unchecked Sendable {
 
     package static func footprint(of bytes: Int) -> Int { (bytes + pageSize - 1) & ~(pageSize - 1) }
 
-    #if canImport(Darwin)
-        private static let anonymous = MAP_ANON
-    #else
-        private static let anonymous = MAP_ANONYMOUS
-    #endif
 }

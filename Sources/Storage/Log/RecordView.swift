@@ -1,10 +1,5 @@
+import Glibc
 package import GrepvineDistCore
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// A zero-copy view of a record encoded in `RecordLayout`. A view from a store is valid until the
 /// next mutation; a view from a snapshot is valid while the snapshot is retained.

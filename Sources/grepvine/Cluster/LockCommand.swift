@@ -1,13 +1,8 @@
 import CLinux
+import Glibc
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 extension Command {
     static let lock = Command(

@@ -1,10 +1,5 @@
+import Glibc
 import GrepvineTransport
-
-#if canImport(Darwin)
-    import Darwin
-#else
-    import Glibc
-#endif
 
 /// Handles shutdown signals. The first SIGINT or SIGTERM starts a graceful shutdown, and a second
 /// exits immediately. SIGHUP does the same when running on a terminal, and otherwise requests a
@@ -72,11 +67,7 @@ enum ShutdownSignals {
     private static var isHangUpIgnored: Bool {
         var action = sigaction()
         sigaction(SIGHUP, nil, &action)
-        #if canImport(Darwin)
-            let handler = action.__sigaction_u.__sa_handler
-        #else
-            let handler = action.__sigaction_handler.sa_handler
-        #endif
+        let handler = action.__sigaction_handler.sa_handler
         return unsafeBitCast(handler, to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
     }
 }
