@@ -212,12 +212,7 @@ extension AtomicCommand {
     ) {
         func position(of score: Double) -> Int {
             let member = ScoredMember(member: name, score: score)
-            var (low, high) = (0, set.count)
-            while low < high {
-                let middle = (low + high) / 2
-                if set[middle] < member { low = middle + 1 } else { high = middle }
-            }
-            return low
+            return set.indices.partitionPoint { set[$0] < member }
         }
         if let old {
             let position = position(of: old)

@@ -61,16 +61,10 @@ package struct PrefixRules: Sendable {
     /// Returns the entry with the longest prefix of `key`. Every prefix of the key is also a prefix
     /// of the last entry that does not sort after the key.
     private func position(for key: some Collection<UInt8>) -> Int? {
-        var (low, high) = (0, entries.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if key.lexicographicallyPrecedes(entries[middle].prefix) {
-                high = middle
-            } else {
-                low = middle + 1
-            }
+        let index = entries.indices.partitionPoint {
+            !key.lexicographicallyPrecedes(entries[$0].prefix)
         }
-        var candidate = low > 0 ? low - 1 : nil
+        var candidate = index > 0 ? index - 1 : nil
         while let index = candidate, !key.starts(with: entries[index].prefix) {
             candidate = entries[index].parent
         }

@@ -137,13 +137,8 @@ extension Topology {
 
     /// The index of a node in `members`; nil if the node is not a member.
     package func position(of node: NodeID) -> Int? {
-        var low = 0
-        var high = members.count
-        while low < high {
-            let middle = (low + high) / 2
-            if members[middle].id < node { low = middle + 1 } else { high = middle }
-        }
-        return low < members.count && members[low].id == node ? low : nil
+        let index = members.indices.partitionPoint { members[$0].id < node }
+        return index < members.count && members[index].id == node ? index : nil
     }
 
     package func member(_ node: NodeID) -> Member? { position(of: node).map { members[$0] } }

@@ -88,12 +88,8 @@ struct ExchangeSnapshot {
     var hasRequested: Bool { !requested.isEmpty }
 
     func entry(withID id: UInt64) -> AntiEntropyEntry? {
-        var (low, high) = (0, entries.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].name < id { low = middle + 1 } else { high = middle }
-        }
-        return low < entries.count && entries[low].name == id ? entries[low] : nil
+        let index = entries.indices.partitionPoint { entries[$0].name < id }
+        return index < entries.count && entries[index].name == id ? entries[index] : nil
     }
 }
 

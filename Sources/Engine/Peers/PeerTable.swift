@@ -61,13 +61,8 @@ package struct PeerTable {
     }
 
     func position(of id: NodeID) -> Int? {
-        var low = 0
-        var high = all.count
-        while low < high {
-            let middle = (low + high) / 2
-            if all[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low < all.count && all[low].id == id ? low : nil
+        let index = all.indices.partitionPoint { all[$0].id < id }
+        return index < all.count && all[index].id == id ? index : nil
     }
 }
 

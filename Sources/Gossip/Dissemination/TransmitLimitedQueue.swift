@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// A queue whose items are each sent a limited number of times, as in memberlist. The item sent
 /// least often goes first; ties go to the lowest rank.
 struct TransmitLimitedQueue<Item: Sendable>: Sendable {
@@ -62,12 +64,7 @@ struct TransmitLimitedQueue<Item: Sendable>: Sendable {
     }
 
     private mutating func insert(_ entry: Entry) {
-        var low = 0
-        var high = entries.count
-        while low < high {
-            let middle = (low + high) / 2
-            if entries[middle].isBefore(entry) { low = middle + 1 } else { high = middle }
-        }
-        entries.insert(entry, at: low)
+        let index = entries.indices.partitionPoint { entries[$0].isBefore(entry) }
+        entries.insert(entry, at: index)
     }
 }

@@ -207,12 +207,6 @@ struct MemberTable: Sendable {
     private static func insertionIndex(
         of id: NodeID, count: Int, _ at: (Int) -> NodeID
     ) -> Int {
-        var low = 0
-        var high = count
-        while low < high {
-            let middle = (low + high) / 2
-            if at(middle) < id { low = middle + 1 } else { high = middle }
-        }
-        return low
+        (0..<count).partitionPoint { at($0) < id }
     }
 }

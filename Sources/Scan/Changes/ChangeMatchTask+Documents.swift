@@ -5,12 +5,8 @@ import GrepvineStorage
 /// Access to the documents of a task, for the thread that matches them.
 extension ChangeMatchTask {
     func follower(_ id: UInt64) -> Follower? {
-        var (low, high) = (0, followers.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if followers[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low < followers.count && followers[low].id == id ? followers[low] : nil
+        let index = followers.indices.partitionPoint { followers[$0].id < id }
+        return index < followers.count && followers[index].id == id ? followers[index] : nil
     }
 
     /// Calls `body` with a view of a document's header and key. Its value must not be read.

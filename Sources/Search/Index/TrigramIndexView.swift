@@ -118,16 +118,10 @@ package struct TrigramIndexView: Sendable {
 
     /// Returns the first block that is a slice of `document` or of a later document.
     private func firstSlice(from document: Int) -> Int {
-        var (low, high) = (0, blockCount - documentCount)
-        while low < high {
-            let middle = (low + high) / 2
-            if sliceTable.uint32(middle * Self.sliceBytes) < document {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let index = (0..<blockCount - documentCount).partitionPoint {
+            sliceTable.uint32($0 * Self.sliceBytes) < document
         }
-        return documentCount + low
+        return documentCount + index
     }
 
     /// Returns the posting list of a trigram, which is empty if no indexed text contains it.
@@ -163,16 +157,9 @@ package struct TrigramIndexView: Sendable {
 
     /// Returns the last dictionary page whose first trigram is not above `trigram`.
     private func page(of trigram: Trigram) -> Int? {
-        var low = 0
-        var high = pageCount
-        while low < high {
-            let middle = (low + high) / 2
-            if dictionary.uint32(middle * Self.pageEntryBytes) <= trigram.bits {
-                low = middle + 1
-            } else {
-                high = middle
-            }
+        let index = (0..<pageCount).partitionPoint {
+            dictionary.uint32($0 * Self.pageEntryBytes) <= trigram.bits
         }
-        return low == 0 ? nil : low - 1
+        return index == 0 ? nil : index - 1
     }
 }

@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Unicode simple case folding, which defines the scalars that are equal when case is ignored.
 ///
 /// The table is built once from the standard library's properties. Two scalars are equivalent if
@@ -25,13 +27,7 @@ enum CaseFolding {
     }
 
     private static func firstOrbit(atOrAfter scalar: UInt32) -> Int {
-        var low = 0
-        var high = orbits.count
-        while low < high {
-            let middle = (low + high) / 2
-            if orbits[middle].scalar < scalar { low = middle + 1 } else { high = middle }
-        }
-        return low
+        orbits.indices.partitionPoint { orbits[$0].scalar < scalar }
     }
 
     private static func makeOrbits() -> [(scalar: UInt32, equals: [UInt32])] {

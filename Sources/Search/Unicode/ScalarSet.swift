@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// A set of Unicode scalar values, stored as ascending ranges that are neither overlapping nor
 /// adjacent.
 struct ScalarSet: Hashable, Sendable {
@@ -70,13 +72,7 @@ struct ScalarSet: Hashable, Sendable {
     enum Coverage { case none, some, all }
 
     private func firstRange(endingAtOrAfter scalar: UInt32) -> Int {
-        var low = 0
-        var high = ranges.count
-        while low < high {
-            let middle = (low + high) / 2
-            if ranges[middle].upperBound < scalar { low = middle + 1 } else { high = middle }
-        }
-        return low
+        ranges.indices.partitionPoint { ranges[$0].upperBound < scalar }
     }
 
     func union(_ other: ScalarSet) -> ScalarSet { ScalarSet(ranges + other.ranges) }

@@ -100,12 +100,8 @@ struct FollowerScheduler {
     }
 
     private func index(of id: UInt64) -> Int? {
-        var (low, high) = (0, followers.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if followers[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low < followers.count && followers[low].id == id ? low : nil
+        let index = followers.indices.partitionPoint { followers[$0].id < id }
+        return index < followers.count && followers[index].id == id ? index : nil
     }
 }
 

@@ -1,0 +1,13 @@
+extension Range<Int> {
+    /// Returns the first index for which `isBefore` is false, or `upperBound`, by binary search.
+    /// `isBefore` must be false for all later indexes too.
+    @inlinable @inline(__always)
+    package func partitionPoint(_ isBefore: (Int) -> Bool) -> Int {
+        var (low, high) = (lowerBound, upperBound)
+        while low < high {
+            let middle = (low + high) / 2
+            if isBefore(middle) { low = middle + 1 } else { high = middle }
+        }
+        return low
+    }
+}
