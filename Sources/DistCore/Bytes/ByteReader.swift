@@ -28,6 +28,16 @@ package struct ByteReader: Sendable {
         return Int(number)
     }
 
+    package mutating func readNodeID() -> NodeID? {
+        guard let high = readUInt64(), let low = readUInt64() else { return nil }
+        return NodeID(high: high, low: low)
+    }
+
+    package mutating func readVersion() -> Version? {
+        guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
+        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
+    }
+
     package mutating func read(count: Int) -> ArraySlice<UInt8>? {
         guard count >= 0, remaining >= count else { return nil }
         defer { offset += count }

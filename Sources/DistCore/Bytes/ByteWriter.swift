@@ -29,6 +29,12 @@ package struct ByteWriter: Sendable {
         }
     }
 
+    package mutating func write(_ node: NodeID) { write(node.high, node.low) }
+
+    package mutating func write(_ version: Version) {
+        write(version.clock.rawValue, version.origin)
+    }
+
     package mutating func write(raw blob: [UInt8]) { bytes.append(contentsOf: blob) }
 
     package mutating func write(raw blob: ArraySlice<UInt8>) { bytes.append(contentsOf: blob) }

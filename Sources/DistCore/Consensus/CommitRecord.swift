@@ -46,8 +46,7 @@ package struct CommitRecord: Hashable, Sendable {
         let stored = records.map { $0.encoded() }
         var bytes = ByteWriter(capacity: stored.reduce(24) { $0 + $1.count + 4 })
         bytes.write(id.packed)
-        bytes.write(id.ballot.clock.rawValue)
-        bytes.write(id.ballot.origin)
+        bytes.write(id.ballot)
         for record in stored {
             bytes.write(UInt32(record.count))
             bytes.write(raw: record)
@@ -57,11 +56,8 @@ package struct CommitRecord: Hashable, Sendable {
 
     package init?(decoding bytes: [UInt8]) {
         var reader = ByteReader(bytes)
-        guard let packed = reader.readUInt64(), let clock = reader.readUInt64(),
-            let origin = reader.readUInt64(),
-            let id = ID(
-                packed: packed,
-                ballot: Version(clock: HybridTimestamp(rawValue: clock), origin: origin))
+        guard let packed = reader.readUInt64(), let version = reader.readVersion(),
+            let id = ID(packed: packed, ballot: version)
         else { return nil }
         var records: [Record] = []
         while reader.remaining > 0 {

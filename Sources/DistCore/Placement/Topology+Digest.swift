@@ -26,11 +26,6 @@ extension ByteWriter {
         write(raw: Array(text.utf8))
     }
 
-    fileprivate mutating func write(_ node: NodeID) {
-        write(node.high)
-        write(node.low)
-    }
-
     fileprivate mutating func write(_ settings: ClusterSettings) {
         write(settings.version)
         write(UInt64(settings.values.count))

@@ -11,8 +11,7 @@ struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 144)
-        body.write(owner.high)
-        body.write(owner.low)
+        body.write(owner)
         partitions.write(to: &body)
         return body.bytes
     }
@@ -24,10 +23,10 @@ struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard body.count == 144, let high = reader.readUInt64(), let low = reader.readUInt64(),
+        guard body.count == 144, let owner = reader.readNodeID(),
             let partitions = PartitionSet(reading: &reader)
         else { return nil }
-        self.init(NodeID(high: high, low: low), partitions)
+        self.init(owner, partitions)
     }
 }
 

@@ -33,7 +33,7 @@ struct CompactReply {
 
     func write(to writer: inout ByteWriter) {
         writer.write(tag.rawValue)
-        writer.write(version.clock.rawValue, version.origin)
+        writer.write(version)
         switch reply {
         case .integer(let number): writer.write(UInt64(bitPattern: number))
         case .bytes(let bytes): writer.write(raw: bytes)

@@ -70,8 +70,7 @@ enum OutcomeReply: DecodablePeerMessage, Equatable {
         case .unknown: body.write(UInt64(1))
         case .accepted(let version, let response):
             body.write(UInt64(2))
-            body.write(version.clock.rawValue)
-            body.write(version.origin)
+            body.write(version)
             body.write(raw: response)
         }
         return body.bytes

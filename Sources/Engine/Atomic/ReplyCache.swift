@@ -106,10 +106,9 @@ struct ReplyCache {
 
     private mutating func addToTable(_ log: ArraySlice<UInt8>) {
         var reader = ByteReader(log)
-        while let clock = reader.readUInt64(), let origin = reader.readUInt64(),
+        while let version = reader.readVersion(),
             let count = reader.readUInt32(), let replies = reader.read(count: Int(count))
         {
-            let version = Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
             for (id, response) in ForwardedReplyCodec(replies) {
                 // A preempted proposer writes again with a higher ballot; keep the latest reply.
                 guard version >= table?[id]?.version ?? .zero else { continue }
@@ -143,16 +142,16 @@ struct ForwardedReplyCodec: Sequence, IteratorProtocol {
     init(_ bytes: ArraySlice<UInt8>) { reader = ByteReader(bytes) }
 
     mutating func next() -> (id: ForwardedCommandID, response: [UInt8]?)? {
-        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+        guard let node = reader.readNodeID(),
             let requestID = reader.readUInt64(), let count = reader.readUInt32()
         else { return nil }
-        let id = ForwardedCommandID(node: NodeID(high: high, low: low), requestID: requestID)
+        let id = ForwardedCommandID(node: node, requestID: requestID)
         guard count != .max else { return (id, nil) }
         return reader.read(count: Int(count)).map { (id, Array($0)) }
     }
 
     static func write(_ response: [UInt8], to id: ForwardedCommandID, in bytes: inout ByteWriter) {
-        bytes.write(id.node.high, id.node.low)
+        bytes.write(id.node)
         bytes.write(id.requestID)
         guard response.count <= ReplyCache.maxReplySize else { return bytes.write(UInt32.max) }
         bytes.write(UInt32(response.count))
@@ -161,7 +160,7 @@ struct ForwardedReplyCodec: Sequence, IteratorProtocol {
 
     static func write(_ reply: CompactReply, to id: ForwardedCommandID, in bytes: inout ByteWriter)
     {
-        bytes.write(id.node.high, id.node.low)
+        bytes.write(id.node)
         bytes.write(id.requestID)
         bytes.write(UInt32(reply.size))
         reply.write(to: &bytes)

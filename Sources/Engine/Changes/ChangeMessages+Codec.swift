@@ -154,19 +154,19 @@ extension JournalBatchMessage.Entry.Content {
         case .unsearched(let key, let version):
             body.write(UInt8(2))
             body.write(uint16Prefixed: key.bytes)
-            body.write(version.clock.rawValue, version.origin)
+            body.write(version)
         case .flush(let version):
             body.write(UInt8(3))
-            body.write(version.clock.rawValue, version.origin)
+            body.write(version)
         }
     }
 
     fileprivate init?(_ tag: UInt8, reading reader: inout ByteReader) {
         if tag == 0, let key = reader.readKey(), let state = ChangedState(reading: &reader) {
             self = .change(key, state)
-        } else if tag == 2, let key = reader.readKey(), let version = reader.readKeyVersion() {
+        } else if tag == 2, let key = reader.readKey(), let version = reader.readVersion() {
             self = .unsearched(key, version)
-        } else if tag == 3, let version = reader.readKeyVersion() {
+        } else if tag == 3, let version = reader.readVersion() {
             self = .flush(version)
         } else {
             return nil
@@ -262,7 +262,7 @@ extension JournalProbeReply: DecodablePeerMessage {
         body.write(instant: coverageVersion)
         settled.write(to: &body)
         for (node, partitions) in matches.sorted(by: { $0.key < $1.key }) {
-            body.write(node.high, node.low)
+            body.write(node)
             partitions.write(to: &body)
         }
         return body.bytes
@@ -275,10 +275,10 @@ extension JournalProbeReply: DecodablePeerMessage {
         else { return nil }
         self.init(head: head, coverageVersion: version, settled: settled)
         while reader.remaining > 0 {
-            guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+            guard let node = reader.readNodeID(),
                 let partitions = PartitionSet(reading: &reader)
             else { return nil }
-            matches[NodeID(high: high, low: low)] = partitions
+            matches[node] = partitions
         }
     }
 }
@@ -287,14 +287,14 @@ extension ChangedState {
     private static let kinds: [GrepvineChange.Kind] = [.set, .delete, .expire]
 
     fileprivate func write(to body: inout ByteWriter) {
-        body.write(version.clock.rawValue, version.origin)
+        body.write(version)
         body.write(UInt8(kind == .set ? 0 : kind == .delete ? 1 : 2))
         body.write(contentType.rawValue)
         body.write(time: expiry)
     }
 
     fileprivate init?(reading reader: inout ByteReader) {
-        guard let version = reader.readKeyVersion(), let kind = reader.readUInt8(),
+        guard let version = reader.readVersion(), let kind = reader.readUInt8(),
             kind < Self.kinds.count, let type = reader.readUInt8(), let expiry = reader.readTime()
         else { return nil }
         self.init(

@@ -104,8 +104,7 @@ extension [GrepQuery.KeyVersion] {
         body.write(UInt32(count))
         for item in self {
             body.write(uint16Prefixed: item.key.bytes)
-            body.write(item.version.clock.rawValue)
-            body.write(item.version.origin)
+            body.write(item.version)
         }
     }
 
@@ -114,9 +113,8 @@ extension [GrepQuery.KeyVersion] {
         self = []
         for _ in 0..<count {
             guard let key = reader.readUInt16Prefixed(), (1...Key.maxLength).contains(key.count),
-                let clock = reader.readUInt64(), let origin = reader.readUInt64()
+                let version = reader.readVersion()
             else { return nil }
-            let version = Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
             append(GrepQuery.KeyVersion(Key([UInt8](key)), version))
         }
     }

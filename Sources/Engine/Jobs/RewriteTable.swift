@@ -48,23 +48,18 @@ struct JobNotice: DecodablePeerMessage, Equatable {
     func encoded() -> [UInt8] {
         var writer = ByteWriter()
         for version in rewrites.flatMap({ [$0.version, $0.original] }) {
-            writer.write(version.clock.rawValue)
-            writer.write(version.origin)
+            writer.write(version)
         }
         return writer.bytes
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        func readVersion() -> Version? {
-            guard let clock = reader.readUInt64(), let origin = reader.readUInt64() else {
-                return nil
-            }
-            return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
-        }
         rewrites = []
         while reader.remaining > 0 {
-            guard let version = readVersion(), let original = readVersion() else { return nil }
+            guard let version = reader.readVersion(), let original = reader.readVersion() else {
+                return nil
+            }
             rewrites.append(RewriteTable.Rewrite(version: version, original: original))
         }
     }

@@ -99,9 +99,9 @@ extension ByteReader {
     }
 
     mutating func readMemberMarker() -> (member: NodeID, marker: ProgressMarker)? {
-        guard let high = readUInt64(), let low = readUInt64(), let marker = readMarker() else {
+        guard let member = readNodeID(), let marker = readMarker() else {
             return nil
         }
-        return (NodeID(high: high, low: low), marker)
+        return (member, marker)
     }
 }

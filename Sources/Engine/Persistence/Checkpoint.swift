@@ -65,8 +65,7 @@ package struct Checkpoint: Hashable, Sendable {
         var bytes = ByteWriter(
             capacity: 384 + size + metadataRecords.reduce(0) { $0 + $1.count + 4 })
         bytes.write(raw: Self.magic)
-        bytes.write(owner.high)
-        bytes.write(owner.low)
+        bytes.write(owner)
         bytes.write(UInt8((wasSynced ? 1 : 0) | (wasCleanShutdown ? 2 : 0) | (isComplete ? 4 : 0)))
         bytes.write(uint8Prefixed: Array(machineBootID.prefix(255)))
         bytes.write(metadataSequence)
@@ -93,7 +92,7 @@ package struct Checkpoint: Hashable, Sendable {
         var trailer = ByteReader(bytes.suffix(4))
         guard trailer.readUInt32() == checksum(content) else { return nil }
         var reader = ByteReader(content.dropFirst(Self.magic.count))
-        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+        guard let owner = reader.readNodeID(),
             let flags = reader.readUInt8(), let bootID = reader.readUInt8Prefixed(),
             let metadataSequence = reader.readUInt64(),
             let metadataRecords = Self.metadataRecords(&reader),
@@ -101,7 +100,7 @@ package struct Checkpoint: Hashable, Sendable {
             reader.remaining == 0
         else { return nil }
         self.init(
-            owner: NodeID(high: high, low: low), machineBootID: Array(bootID),
+            owner: owner, machineBootID: Array(bootID),
             wasSynced: flags & 1 != 0, wasCleanShutdown: flags & 2 != 0, isComplete: flags & 4 != 0,
             metadataRecords: metadataRecords, metadataSequence: metadataSequence,
             deadRecords: deadRecords, nextSerial: nextSerial)

@@ -110,19 +110,7 @@ enum MetadataRecord: Hashable {
     }
 }
 
-extension ByteWriter {
-    fileprivate mutating func write(_ version: Version) {
-        write(version.clock.rawValue)
-        write(version.origin)
-    }
-}
-
 extension ByteReader {
-    fileprivate mutating func readVersion() -> Version? {
-        guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
-        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
-    }
-
     fileprivate mutating func readRestOfKey() -> Key? {
         guard let bytes = read(count: remaining), (1...Key.maxLength).contains(bytes.count) else {
             return nil

@@ -26,8 +26,7 @@ package struct RegisterVotes: Hashable, Sendable {
     package func encoded() -> [UInt8] {
         var writer = ByteWriter(capacity: 32)
         for ballot in [promised, accepted?.ballot ?? .zero] {
-            writer.write(ballot.clock.rawValue)
-            writer.write(ballot.origin)
+            writer.write(ballot)
         }
         if let accepted { writer.write(raw: TopologyMessage(accepted.topology).encoded()) }
         return writer.bytes

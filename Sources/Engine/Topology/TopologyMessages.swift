@@ -36,10 +36,10 @@ struct TopologyAnnouncement: Hashable {
 
     init?(_ payload: [UInt8]) {
         var reader = ByteReader(payload)
-        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+        guard let id = reader.readNodeID(),
             let epoch = reader.readUInt64(), let digest = reader.readUInt64()
         else { return nil }
-        clusterID = NodeID(high: high, low: low)
+        clusterID = id
         (self.epoch, self.digest) = (epoch, digest)
     }
 

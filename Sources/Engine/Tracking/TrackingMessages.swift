@@ -88,7 +88,7 @@ struct InvalidateMessage: DecodablePeerMessage, Equatable {
             case .invalidated(let held, let cause):
                 body.write(UInt8(0))
                 held.write(to: &body)
-                body.write(cause.clock.rawValue, cause.origin)
+                body.write(cause)
             case .written(let key, let version), .removed(let key, let version):
                 body.write(UInt8(1))
                 let state = KeyState(version: version, exists: item == .written(key, version))
@@ -115,7 +115,7 @@ struct InvalidateMessage: DecodablePeerMessage, Equatable {
                 let (key, version) = (item.key, item.state.version)
                 items.append(item.state.exists ? .written(key, version) : .removed(key, version))
             } else {
-                guard let cause = reader.readKeyVersion() else { return nil }
+                guard let cause = reader.readVersion() else { return nil }
                 items.append(.invalidated(item, cause: cause))
             }
         }
@@ -125,21 +125,14 @@ struct InvalidateMessage: DecodablePeerMessage, Equatable {
 extension VersionedKey {
     fileprivate func write(to body: inout ByteWriter) {
         body.write(uint16Prefixed: key.bytes)
-        body.write(state.version.clock.rawValue, state.version.origin)
+        body.write(state.version)
         body.write(UInt8(state.exists ? 1 : 0))
     }
 
     fileprivate init?(reading reader: inout ByteReader) {
         guard let key = reader.readUInt16Prefixed().map(Array.init), Key.isValid(key),
-            let version = reader.readKeyVersion(), let flag = reader.readUInt8(), flag <= 1
+            let version = reader.readVersion(), let flag = reader.readUInt8(), flag <= 1
         else { return nil }
         self.init(key: Key(key), state: KeyState(version: version, exists: flag == 1))
-    }
-}
-
-extension ByteReader {
-    mutating func readKeyVersion() -> Version? {
-        guard let clock = readUInt64(), let origin = readUInt64() else { return nil }
-        return Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
     }
 }

@@ -110,19 +110,9 @@ extension String {
 extension ByteWriter {
     /// Writes a one-byte length followed by at most 255 bytes of UTF-8.
     mutating func write(text: String) { write(uint8Prefixed: Array(text.utf8)) }
-
-    mutating func write(_ id: NodeID) {
-        write(id.high)
-        write(id.low)
-    }
 }
 
 extension ByteReader {
-    mutating func readNodeID() -> NodeID? {
-        guard let high = readUInt64(), let low = readUInt64() else { return nil }
-        return NodeID(high: high, low: low)
-    }
-
     /// Reads a length-prefixed string; nil unless it is valid UTF-8 of at most `limit` bytes.
     mutating func readText(limit: Int) -> String? {
         guard let bytes = readUInt8Prefixed(), bytes.count <= limit else { return nil }

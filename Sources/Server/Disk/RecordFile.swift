@@ -21,8 +21,7 @@ package struct RecordFile: Sendable {
         var header = ByteWriter(capacity: SegmentFileFormat.headerSize)
         header.write(raw: magic)
         header.write(serial)
-        header.write(owner.high)
-        header.write(owner.low)
+        header.write(owner)
         header.write(UInt64(capacity))
         header.write(WriteAheadLog.checksum(header.bytes))
         header.write(zeroes: SegmentFileFormat.headerSize - header.bytes.count)
@@ -136,12 +135,12 @@ extension RecordFile {
                         + " that version or with a new data directory")
             }
             var reader = ByteReader(header.dropFirst(RecordFile.magic.count))
-            guard let serial = reader.readUInt64(), let high = reader.readUInt64(),
-                let low = reader.readUInt64(), let capacity = reader.readUInt64(),
+            guard let serial = reader.readUInt64(), let id = reader.readNodeID(),
+                let capacity = reader.readUInt64(),
                 capacity <= 1 << 32, serial <= Int64.max
             else { throw RecordFile.corruptHeader(path) }
             self.serial = serial
-            owner = NodeID(high: high, low: low)
+            owner = id
             self.capacity = Int(capacity)
             fileSize = length
         }

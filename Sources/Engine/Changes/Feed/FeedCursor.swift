@@ -48,9 +48,9 @@ struct FeedCursor: Equatable {
         body.write(Self.format)
         body.write(epoch)
         body.write(UInt64(bitPattern: readAt.milliseconds))
-        body.write(lastFlush.clock.rawValue, lastFlush.origin)
+        body.write(lastFlush)
         for source in sources {
-            body.write(source.node.high, source.node.low)
+            body.write(source.node)
             body.write(source.position.journal, source.position.offset)
             body.write(source.firstOffset, source.priorClock.rawValue)
             body.write(instant: source.enteredAt)
@@ -71,7 +71,7 @@ extension FeedCursor {
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let epoch = reader.readUInt64(),
             let time = reader.readUInt64().map({ WallTime(milliseconds: Int64(bitPattern: $0)) }),
-            let flush = reader.readKeyVersion()
+            let flush = reader.readVersion()
         else { throw Self.invalid }
         self.init(epoch: epoch, readAt: time, lastFlush: flush)
         while reader.remaining > 0 {
@@ -83,7 +83,7 @@ extension FeedCursor {
     }
 
     private static func readSource(_ reader: inout ByteReader) -> Source? {
-        guard let high = reader.readUInt64(), let low = reader.readUInt64(),
+        guard let node = reader.readNodeID(),
             let journal = reader.readUInt64(), journal != 0, let offset = reader.readUInt64(),
             let first = reader.readUInt64(), let clock = reader.readUInt64(),
             let enteredAt = reader.readInstant(), let version = reader.readInstant(),
@@ -91,7 +91,7 @@ extension FeedCursor {
             let unproven = flags & 4 == 0 ? PartitionSet() : PartitionSet(reading: &reader)
         else { return nil }
         return Source(
-            node: NodeID(high: high, low: low),
+            node: node,
             position: JournalPosition(journal: journal, offset: offset), firstOffset: first,
             enteredAt: enteredAt, priorClock: HybridTimestamp(rawValue: clock),
             coverageVersion: version, unproven: unproven, isFromStart: flags & 2 != 0,

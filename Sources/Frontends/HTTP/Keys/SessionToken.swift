@@ -32,10 +32,8 @@ struct SessionToken: Equatable {
         guard let flag = reader.readUInt8(), flag <= 1 else { return nil }
         hasOverflowed = flag == 1
         while reader.remaining > 0 {
-            guard let keyHash = reader.readUInt64(), let clock = reader.readUInt64(),
-                let origin = reader.readUInt64()
+            guard let keyHash = reader.readUInt64(), let version = reader.readVersion()
             else { return nil }
-            let version = Version(clock: HybridTimestamp(rawValue: clock), origin: origin)
             writes.append(Write(keyHash: keyHash, version: version))
         }
     }
@@ -45,8 +43,7 @@ struct SessionToken: Equatable {
         writer.write(UInt8(hasOverflowed ? 1 : 0))
         for write in writes {
             writer.write(write.keyHash)
-            writer.write(write.version.clock.rawValue)
-            writer.write(write.version.origin)
+            writer.write(write.version)
         }
         return Base64URL.encoded(writer.bytes)
     }

@@ -10,8 +10,7 @@ package struct PongMessage: Hashable, Sendable {
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 16 * suspects.count)
         for member in suspects {
-            body.write(member.high)
-            body.write(member.low)
+            body.write(member)
         }
         return body.bytes
     }

@@ -176,12 +176,10 @@ package struct PaxosPrepareMessage: Hashable, Sendable {
     package func encoded(key: [UInt8]) -> [UInt8] {
         var body = ByteWriter(capacity: 2 * Self.headerSize + key.count)
         body.write(UInt64((wantsValue ? 1 : 0) | (transaction == nil ? 0 : 2)))
-        body.write(ballot.clock.rawValue)
-        body.write(ballot.origin)
+        body.write(ballot)
         if let transaction {
             body.write(transaction.packed)
-            body.write(transaction.ballot.clock.rawValue)
-            body.write(transaction.ballot.origin)
+            body.write(transaction.ballot)
         }
         body.write(raw: key)
         return body.bytes
@@ -222,10 +220,8 @@ package struct MissedWriteMessage: Hashable, Sendable {
 
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: Self.headerSize + key.bytes.count)
-        body.write(owner.high)
-        body.write(owner.low)
-        body.write(version.clock.rawValue)
-        body.write(version.origin)
+        body.write(owner)
+        body.write(version)
         body.write(raw: key.bytes)
         return body.bytes
     }
