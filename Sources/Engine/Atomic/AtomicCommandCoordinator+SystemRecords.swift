@@ -19,11 +19,6 @@ extension AtomicCommandCoordinator {
         compute command: AtomicCommand, on key: Key, _ id: RequestID, until end: Instant,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        guard context.topology?.settings.version ?? 0 > 0 else {
-            let failure = Failure(
-                .notReady, cause: ComputeCommand.upgradeNeeded, outcome: .notApplied)
-            return context.reply(.failure(failure), to: id)
-        }
         var command = command
         let (count, limit) = (replica.store.expiringInternalKeys, systemRecordLimit(context))
         switch ComputeCommand(command.arguments) {
@@ -60,11 +55,6 @@ extension AtomicCommandCoordinator {
         of request: SystemRecordRequest, _ context: borrowing NodeContext,
         _ replica: borrowing LocalReplica
     ) -> Failure? {
-        // A node of protocol version 7 would list the record as a key, and evict it.
-        guard context.topology?.settings.version ?? 0 > 0 else {
-            let cause = "jobs and idempotency keys work once all members are upgraded and running"
-            return Failure(.notReady, cause: cause, outcome: .notApplied)
-        }
         let limit = systemRecordLimit(context)
         if case .write(_, _?, nil, _, false) = request, replica.store.expiringInternalKeys >= limit
         {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-// The messages between the coordinator of a change feed and an owner. All need protocol version 8.
+// The messages between the coordinator of a change feed and an owner.
 //
 // The coordinator sends each with `context.send(message, id, to: member)`, where the member may be
 // its own node: the message then travels as a `ComponentEvent`. The request ID names the

@@ -31,12 +31,10 @@ extension NodeContext {
         admits(epoch: epoch, for: partition) && routes.ownerCount(of: partition) == minOwnerCount
     }
 
-    /// Whether the node is known to support changes of members and settings.
-    func supportsRebalancing(_ node: NodeID) -> Bool {
-        guard node != id, topology?.isVersion7 != false || topology?.member(node) == nil else {
-            return true
-        }
-        return gossip.member(node)?.metadata.maxProtocolVersion ?? 0 >= ProtocolVersion.rebalancing
+    /// Whether the node is a member, or gossip has shown that it supports this node's protocol.
+    func sharesProtocol(with node: NodeID) -> Bool {
+        topology?.member(node) != nil
+            || gossip.member(node)?.metadata.protocols.overlaps(ProtocolVersion.supported) == true
     }
 
     package func isReachable(_ node: NodeID) -> Bool { node == id || peers.isReachable(node) }
@@ -87,7 +85,7 @@ extension NodeContext {
     /// it in batches.
     func paxosBatchPeer(_ node: NodeID) -> Int? {
         guard limits.allowsFastPath, let index = peers.position(of: node) else { return nil }
-        return peers.acceptsPaxosBatches(at: index) ? index : nil
+        return peers.acceptsBatches(at: index) ? index : nil
     }
 
     /// Adds an item to a batch frame. Returns false if it definitely will not be sent.

@@ -117,8 +117,7 @@ extension ReadPath {
         for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
             let (ownerIndex, peer) = (owner.preference, owner.peer)
-            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer),
-                read.prepareSize == 0 || context.peers.acceptsPaxosBatches(at: peer)
+            guard peer >= 0, !read.wasQueried(ownerIndex), context.peers.acceptsBatches(at: peer)
             else { continue }
             let rank = context.readRank(ofPeer: peer)
             let order = prefersSuccessor ? rotation : ownerIndex

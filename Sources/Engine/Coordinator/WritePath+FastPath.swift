@@ -84,8 +84,7 @@ extension WritePath {
         let others = isLocalOwner ? owners - 1 : owners
         guard others > 0,
             let skipped = skippedOwners(
-                of: hash.partition, others: others, isAccept: accept != nil,
-                followsRead: source.version != .zero, context)
+                of: hash.partition, others: others, followsRead: source.version != .zero, context)
         else { return false }
         var source = source
         if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
@@ -132,17 +131,14 @@ extension WritePath {
     ///   - followsRead: Whether the write's version was chosen after a quorum read.
     @inline(__always)
     private func skippedOwners(
-        of partition: Partition, others: Int, isAccept: Bool, followsRead: Bool,
+        of partition: Partition, others: Int, followsRead: Bool,
         _ context: borrowing NodeContext
     ) -> UInt16? {
         var skipped: UInt16 = 0
         for rotation in 0..<others {
             let owner = context.routes.owner(rotation, of: partition)
             guard owner.peer >= 0 else { return nil }
-            if context.peers.acceptsBatches(at: owner.peer) {
-                if isAccept, !context.peers.acceptsPaxosBatches(at: owner.peer) { return nil }
-                continue
-            }
+            if context.peers.acceptsBatches(at: owner.peer) { continue }
             guard context.peers.isLagging(at: owner.peer) else { return nil }
             skipped |= 1 << UInt16(owner.preference)
         }

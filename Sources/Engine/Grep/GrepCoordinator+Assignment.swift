@@ -90,9 +90,7 @@ extension GrepCoordinator {
     ) {
         let outer = context.enter(span(ofSearch: search))
         defer { context.enter(outer) }
-        // A node of protocol version 7 cannot apply a scope, so another owner has to search.
-        let isSupported = message.query.scope == nil || context.supportsRebalancing(owner)
-        if !isSupported || !context.send(message, search, to: owner, deadline: deadline) {
+        if !context.send(message, search, to: owner, deadline: deadline) {
             context.events.append(.searchSendFailed(search))
         }
     }

@@ -178,8 +178,7 @@ extension GrepCoordinator {
             number: search.batchesSent, report.state, skipped: search.skipped, work: report.work,
             hits: report.hits)
         batch.isTruncated = isTruncated
-        batch.isBudgetExhausted =
-            report.isBudgetExhausted && context.supportsRebalancing(search.peer)
+        batch.isBudgetExhausted = report.isBudgetExhausted
         deliver(batch, of: search.request, to: search.peer, &context)
     }
 
@@ -197,11 +196,9 @@ extension GrepCoordinator {
         context.metrics.grep.skippedBytes += report.work.skippedBytes
     }
 
-    private mutating func deliver(
+    private func deliver(
         _ batch: GrepBatchMessage, of request: UInt64, to peer: NodeID, _ context: inout NodeContext
     ) {
-        var batch = batch
-        batch.isPacked = context.supportsRebalancing(peer)
         _ = context.send(batch, request, to: peer)
     }
 

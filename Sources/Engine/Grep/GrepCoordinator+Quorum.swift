@@ -11,19 +11,6 @@ extension GrepCoordinator {
     /// The number of greps that this node coordinates for clients.
     var clientStreamCount: Int { streams.values.count { $0.confirming == nil } }
 
-    /// Throws if the query uses a feature that some member does not support yet.
-    func checkSupport(of query: GrepQuery, _ context: borrowing NodeContext) throws(Failure) {
-        guard query.consistency == .quorum,
-            let outdated = context.topology?.members.first(where: {
-                !context.supportsRebalancing($0.id)
-            })
-        else { return }
-        throw Failure(
-            .unavailable,
-            "grep at QUORUM requires protocol version 8 on all members, and node \(outdated.name)"
-                + " is not known to support it; nothing was searched")
-    }
-
     private static func quorum(
         of partition: Partition, _ topology: Topology, _ bug: NodeConfiguration.PlantedBug?
     ) -> Int {

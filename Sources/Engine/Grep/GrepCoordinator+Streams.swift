@@ -13,7 +13,6 @@ extension GrepCoordinator {
         var (query, start) = (query, GrepPosition?.none)
         do throws(Failure) {
             try query.checkLimits()
-            try checkSupport(of: query, context)
             try checkConcurrency(query.restriction)
             // Whether a required version is met would reveal the version of a key out of scope.
             if let scope = query.scope { query.atLeast.removeAll { !scope.contains($0.key.bytes) } }

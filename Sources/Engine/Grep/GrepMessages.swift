@@ -143,35 +143,28 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     var hits: HitList
     /// Whether lines of the last document were dropped to fit the batch into a frame.
     var isTruncated = false
-    /// Whether a search in progress has used up its byte budget. Requires protocol version 8.
+    /// Whether a search in progress has used up its byte budget.
     var isBudgetExhausted = false
-    /// Whether the hits are encoded as a `HitList`. Protocol version 7 knows only msgpack.
-    var isPacked: Bool
 
     init(
         number: UInt64 = 0, _ state: SearchState, skipped: SkippedPartitions = SkippedPartitions(),
-        work: SearchStats = SearchStats(), hits: HitList = [], isPacked: Bool = false
+        work: SearchStats = SearchStats(), hits: HitList = []
     ) {
         self.number = number
         self.state = state
         self.skipped = skipped
         self.work = work
         self.hits = hits
-        self.isPacked = isPacked
     }
 
     func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 512 + 32 * hits.count + hits.bytes.count)
-        let flags = (isTruncated ? Self.truncatedFlag : 0) | (isPacked ? Self.packedFlag : 0)
+        let flags = (isTruncated ? Self.truncatedFlag : 0) | Self.hitListFlag
         body.write(state.rawValue | flags | (isBudgetExhausted ? Self.budgetFlag : 0))
         body.write(number)
         skipped.write(to: &body)
         for number in work.fields { body.write(number) }
-        if isPacked {
-            hits.write(to: &body)
-        } else {
-            body.write(raw: Response.hits(GrepBatch(stream: 0, hits: hits)).encoded())
-        }
+        hits.write(to: &body)
         return body.bytes
     }
 
@@ -186,21 +179,16 @@ struct GrepBatchMessage: DecodablePeerMessage, Equatable {
         self.init(number: number, state, skipped: skipped, work: work)
         isTruncated = flags & Self.truncatedFlag != 0
         isBudgetExhausted = flags & Self.budgetFlag != 0
-        isPacked = flags & Self.packedFlag != 0
         let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
-        if isPacked {
-            guard let list = HitList(decoding: rest) else { return nil }
-            hits = list
-        } else {
-            guard case .hits(let batch)? = try? Response(decoding: rest) else { return nil }
-            hits = batch.hits
-        }
+        guard flags & Self.hitListFlag != 0, let list = HitList(decoding: rest) else { return nil }
+        hits = list
     }
 
     private static let truncatedFlag: UInt8 = 0x80
-    private static let packedFlag: UInt8 = 0x40
+    /// Says that the hits are encoded as a `HitList`, which is the only encoding.
+    private static let hitListFlag: UInt8 = 0x40
     private static let budgetFlag: UInt8 = 0x20
-    private static let allFlags = truncatedFlag | packedFlag | budgetFlag
+    private static let allFlags = truncatedFlag | hitListFlag | budgetFlag
 }
 
 extension SearchStats {

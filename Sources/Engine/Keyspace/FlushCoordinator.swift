@@ -153,8 +153,7 @@ struct FlushCoordinator {
             flushLocally(upTo: message.limit, flushID, for: peer, &context, &replica)
         } else {
             replica.flushFences.set(isRaised: true, flushID, of: peer, context)
-            let reply = FlushReplyMessage(isForPhaseOne: context.supportsRebalancing(peer))
-            _ = context.send(reply, flushID, to: peer)
+            _ = context.send(FlushReplyMessage(isForPhaseOne: true), flushID, to: peer)
         }
     }
 

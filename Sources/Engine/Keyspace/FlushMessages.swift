@@ -22,7 +22,6 @@ struct FlushReplyMessage: DecodablePeerMessage, Equatable {
     static let kind = PeerMessageKind.flushReply
 
     /// Marks a reply to phase one, so that a late or duplicated one does not count for phase two.
-    /// Protocol version 7 has no such mark, and its body is empty in both phases.
     var isForPhaseOne: Bool
 
     init(isForPhaseOne: Bool = false) { self.isForPhaseOne = isForPhaseOne }

@@ -31,10 +31,9 @@ struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         /// filters by value type.
         case page(cursor: UInt64, limit: UInt32, kind: UInt8? = nil)
         /// Lists about `limit` keys with the prefixes, if any, in those partitions, from `cursor`.
-        /// The reply's cursor is 0 if no key is left. Requires protocol version 8.
+        /// The reply's cursor is 0 if no key is left.
         case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes?, PartitionSet)
-        /// Takes one step of `LocalKeyTotals`. The reply's cursor is 0 if no key is left. Requires
-        /// protocol version 8.
+        /// Takes one step of `LocalKeyTotals`. The reply's cursor is 0 if no key is left.
         case totals(cursor: UInt64, StatisticsQuery, PartitionSet)
 
         /// The partitions that the receiver must be able to serve.

@@ -39,7 +39,7 @@ extension KeyspaceQueryCoordinator {
         _ query: StatisticsQuery, _ request: RequestID, deadline: Duration?,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        if let failure = refusal(of: query, context) {
+        if let failure = refusal(of: query) {
             return context.reply(.failure(failure), to: request)
         }
         // An incomplete result must reach the client before its own timeout.
@@ -51,14 +51,7 @@ extension KeyspaceQueryCoordinator {
         assign(PartitionSet(Partition.all), of: id, attempt, &context, replica)
     }
 
-    private func refusal(of query: StatisticsQuery, _ context: borrowing NodeContext) -> Failure? {
-        for member in context.topology?.members ?? []
-        where context.isReachable(member.id) && !context.supportsRebalancing(member.id) {
-            return Failure(
-                .unavailable,
-                "statistics require protocol version 8 on all members, and node \(member.name) is"
-                    + " not known to support it")
-        }
+    private func refusal(of query: StatisticsQuery) -> Failure? {
         if let restriction = query.restriction, let limit = restriction.maxConcurrent,
             statistics.values.count(where: { $0.query.restriction?.user == restriction.user })
                 >= limit
@@ -83,9 +76,7 @@ extension KeyspaceQueryCoordinator {
         var assignments: [NodeID: PartitionSet] = [:]
         var unassigned = PartitionSet()
         for partition in partitions.elements {
-            if let owner = chooseOwner(for: partition, attempt, context, replica),
-                context.supportsRebalancing(owner)
-            {
+            if let owner = chooseOwner(for: partition, attempt, context, replica) {
                 assignments[owner, default: PartitionSet()].insert(partition)
             } else {
                 unassigned.insert(partition)

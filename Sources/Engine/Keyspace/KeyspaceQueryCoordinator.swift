@@ -191,14 +191,10 @@ extension KeyspaceQueryCoordinator {
         isSinglePartition: Bool = false, _ request: RequestID,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
-        // A node of protocol version 7 lists all keys of one partition at a time.
-        let appliesPrefixes =
-            prefixes != nil
-            && context.topology?.members.allSatisfy { context.supportsRebalancing($0.id) } == true
         scan(
             ScanRequest(
                 cursor: cursor, limit: limit, kind: kind,
-                prefixes: appliesPrefixes ? prefixes : nil, coversMoved: coversMoved,
+                prefixes: prefixes, coversMoved: coversMoved,
                 isSinglePartition: isSinglePartition),
             request,
             RetryState(deadline: context.operationDeadline), &context, replica)

@@ -10,8 +10,7 @@ struct MemberReport: Equatable {
     var marker: ProgressMarker
     /// See `ProgressMarkers.startedFrom`.
     var startedFrom: ProgressMarker?
-    /// See `NodeFlags.values`. Sent only until the cluster has settings, and never to a node of
-    /// protocol version 7.
+    /// See `NodeFlags.values`. Sent only until the cluster has settings.
     var flagValues: [String: String]?
 }
 

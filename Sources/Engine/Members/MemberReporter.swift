@@ -32,7 +32,7 @@ struct MemberReporter {
         // Gossip may reveal a peer's protocol version only after the connection has opened.
         var readers: [NodeID] = []
         if report.flagValues != nil {
-            for peer in context.peers.all where context.supportsRebalancing(peer.id) {
+            for peer in context.peers.all where context.sharesProtocol(with: peer.id) {
                 readers.append(peer.id)
             }
         }
@@ -45,7 +45,7 @@ struct MemberReporter {
 
     private func send(_ report: MemberReport, to peer: NodeID, _ context: inout NodeContext) {
         var message = MemberReportMessage(report)
-        if !context.supportsRebalancing(peer) { message.report.flagValues = nil }
+        if !context.sharesProtocol(with: peer) { message.report.flagValues = nil }
         for (member, marker) in context.progress.peers
         where member == peer || !context.isReachable(member) {
             message.markers[member] = marker

@@ -36,7 +36,7 @@ struct SettingsComparison {
         }
     }
 
-    /// Whether each member still follows its own flags, as in protocol version 7.
+    /// Whether each member still follows its own flags, because the cluster has no settings yet.
     private var followsFlags: Bool { topology.settings.values.isEmpty }
 
     /// Whether this node knows first-hand of a member that must keep all its data.

@@ -8,18 +8,10 @@ extension NodeContext {
     /// The first message that this node sends on a connection to a peer.
     package func hello() -> HandshakeHello {
         var hello = HandshakeHello(
-            protocols: peerProtocols, role: .node, cluster: configuration.cluster,
-            clusterID: topology?.clusterID, node: id,
+            role: .node, cluster: configuration.cluster, clusterID: topology?.clusterID, node: id,
             bootEpoch: bootEpoch, name: configuration.name)
-        if topology?.isVersion7 != true { hello.address = configuration.address }
+        hello.address = configuration.address
         return hello
-    }
-
-    /// The versions that a peer may use. Version 7 is excluded once it cannot express the topology.
-    private var peerProtocols: ClosedRange<UInt16> {
-        topology?.isVersion7 == false
-            ? ProtocolVersion.rebalancing...ProtocolVersion.supported.upperBound
-            : ProtocolVersion.supported
     }
 
     /// Validates the hello of an incoming connection and returns the welcome or the rejection.
@@ -76,7 +68,7 @@ extension NodeContext {
     /// members support, so a rolling upgrade keeps the old version until the last node is upgraded.
     private func protocolVersions(to hello: HandshakeHello) -> ClosedRange<UInt16> {
         hello.role == .node
-            ? ProtocolVersion.usable(among: gossip.commonProtocol, of: peerProtocols)
+            ? ProtocolVersion.usable(among: gossip.commonProtocol)
             : ProtocolVersion.supported
     }
 
@@ -93,14 +85,6 @@ extension NodeContext {
                 ours: configuration.cluster, oursID: topology?.clusterID,
                 theirs: hello.cluster,
                 theirsID: hello.clusterID)
-        }
-        if hello.role == .node, ProtocolVersion.common(peerProtocols, hello.protocols) == nil {
-            return HandshakeRejection(
-                Failure(
-                    .unsupportedProtocol,
-                    "cluster \(configuration.cluster) needs protocol version"
-                        + " \(peerProtocols.lowerBound), and node \(hello.name) supports only up to"
-                        + " \(hello.protocols.upperBound); upgrade that node"))
         }
         if let peer = hello.node, !peers.isCurrentBoot(hello.bootEpoch, of: peer) {
             return HandshakeRejection(

@@ -30,17 +30,12 @@ package struct PeerTable {
         position(of: id).map { all[$0].outbox.isBlocked } ?? false
     }
 
-    /// Whether the peer at `index` is reachable, supports batch frames and has outbox capacity.
+    /// Whether the peer at `index` is reachable and has outbox capacity.
     /// Reads stored fields one by one, because calling a computed property would copy the whole
     /// `PeerState`.
     func acceptsBatches(at index: Int) -> Bool {
         all[index].isConnected && all[index].liveness != .dead && all[index].liveness != .left
-            && all[index].protocolVersion >= 2 && all[index].outbox.hasCapacity
-    }
-
-    /// Whether the peer at `index` accepts batch frames, including those of atomic commands.
-    func acceptsPaxosBatches(at index: Int) -> Bool {
-        all[index].protocolVersion >= ProtocolVersion.paxosBatches && acceptsBatches(at: index)
+            && all[index].outbox.hasCapacity
     }
 
     /// Whether the peer at `index` is unreachable, is suspected by gossip or has an open circuit
@@ -96,7 +91,7 @@ package struct PeerState {
     /// The highest boot epoch seen for the peer, in a handshake or through gossip.
     fileprivate(set) var bootEpoch: UInt64 = 0
     /// The protocol version negotiated with the peer.
-    var protocolVersion: UInt16 = 1
+    var protocolVersion = ProtocolVersion.supported.upperBound
     /// Whether this node has a zone and the peer is not in it.
     var isInOtherZone = false
     var liveness = MemberStatus.Liveness.alive

@@ -9,8 +9,6 @@ private struct LoggedCollections {
     private var roots: [Key: [Entry]] = [:]
     private var chunks: Set<Key> = []
     private(set) var chunkTombstones: [Entry] = []
-    /// Whether any chunk still has the key that an older build gave it.
-    private(set) var hasLegacyChunks = false
 
     mutating func add(_ record: RecordView, in segment: Int) {
         if record.isTombstone {
@@ -19,7 +17,6 @@ private struct LoggedCollections {
             roots[Key(Array(record.key)), default: []].append((record, segment))
         } else if record.contentType.isChunk {
             chunks.insert(Key(Array(record.key)))
-            if !InternalKey.contains(record.key) { hasLegacyChunks = true }
         }
     }
 
@@ -81,7 +78,6 @@ extension PersistedLogContents {
                 latest = max(latest, record.clock)
             }
         }
-        guard !collections.hasLegacyChunks else { return }
         let settled = WithheldRecords.settled(before: latest)
         for (record, position) in collections.incompleteRoots + collections.chunkTombstones
         where record.clock > max(settled, horizons[record.partition].stable) {

@@ -6,12 +6,6 @@ extension ClusterView {
     ///
     /// - Throws: A definite failure that says why the change is not possible now.
     func topology(after change: TopologyChange) throws(Failure) -> Topology? {
-        var outdated = outdated
-        if case .remove(let names, _) = change {
-            let removed = try members(named: names)
-            outdated.removeAll { removed.contains($0.id) }
-        }
-        try requireUpgraded(outdated)
         switch change {
         case .join: return try admitting()
         case .leave(let names): return try draining(try members(named: names))
@@ -20,14 +14,6 @@ extension ClusterView {
         case .abort: return try aborting()
         case .set(let name, let value): return try setting(name, to: value)
         case .rule(let prefix, let rule): return try setting(rule, for: prefix)
-        }
-    }
-
-    func requireUpgraded(_ outdated: [Member]) throws(Failure) {
-        guard outdated.isEmpty else {
-            throw Self.refusal(
-                "\(names(of: outdated.map(\.id))) may run an older release; the topology and the"
-                    + " cluster settings can change once all members are upgraded and running")
         }
     }
 

@@ -145,8 +145,6 @@ extension ClusterView {
                 "\(lost.count) of the \(Partition.count) partitions would have too few owners for"
                     + " QUORUM" + (causes.isEmpty ? "" : ": \(causes.sorted().shortList)"))
         }
-        // The council decides nothing until all members are upgraded.
-        guard outdated.isEmpty else { return reasons }
         let voters = topology.council.filter {
             !stopped.contains($0) && !missingVoters.contains($0)
         }

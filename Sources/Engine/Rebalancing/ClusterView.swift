@@ -11,8 +11,6 @@ struct ClusterView {
     var recovering: Set<NodeID> = []
     /// For each member that gossip has declared dead or departed, how long ago that was.
     var downFor: [NodeID: Duration] = [:]
-    /// The members that do not support changes of the topology yet.
-    var outdated: [Member] = []
     /// The latest report of each node, including this one.
     var reports: [NodeID: RebalanceReport] = [:]
     /// The nodes that wait to be admitted, sorted by ID.
@@ -33,7 +31,6 @@ struct ClusterView {
             let seen = context.gossip.member(member.id)
             if let seen, seen.name != member.name { renamed[member.id] = seen.name }
             if seen?.metadata.recovering ?? 0 > 0 { recovering.insert(member.id) }
-            if !context.supportsRebalancing(member.id) { outdated.append(member) }
             if topology.settings.version == 0 {
                 flagValues[member.id] = context.flagValues(of: member.id)
             }

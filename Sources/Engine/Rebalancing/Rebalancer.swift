@@ -111,7 +111,7 @@ struct Rebalancer {
 
     /// Sends the latest report to a peer.
     func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
-        guard context.supportsRebalancing(peer) else { return }
+        guard context.sharesProtocol(with: peer) else { return }
         _ = context.send(sent.report, 0, to: peer)
     }
 
@@ -194,7 +194,7 @@ struct Rebalancer {
         guard isFirst || !changes.isEmpty else { return nil }
         let view = ClusterView(topology, reports: reports, context)
         if let requested = requestedTopology(view, &context) { return requested }
-        guard isFirst, view.outdated.isEmpty, view.hasCouncilMajority else { return nil }
+        guard isFirst, view.hasCouncilMajority else { return nil }
         return view.topologyWithFirstSettings ?? automaticTopology(view, &context)
             ?? nextTopology(ofPlanIn: view, &context)
     }

@@ -18,7 +18,7 @@ extension LocalReplica {
         // Serve no page while a transaction on this partition is unresolved: the recovering peer
         // has lost the transaction's locks (intents) and could miss its writes.
         let (now, timeouts) = (context.now.instant, context.timeouts)
-        if request.purpose ?? .recovery == .recovery,
+        if request.purpose == .recovery,
             promises.hasUnresolvedTransaction(
                 partition, after: now - timeouts.operation * 3, before: now - timeouts.retry * 2)
         {
@@ -31,13 +31,13 @@ extension LocalReplica {
         var reply = RecoveryPullReplyMessage(
             .page, isRecovering: state(of: partition, context).isRecovering,
             horizon: horizons[partition])
-        reply.isServingClients = request.purpose != nil && context.isServingClients
+        reply.isServingClients = context.isServingClients
         reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
         if request.cursor == 0, isDraining(for: request, context) {
             reply.status = .draining
         } else if request.cursor == 0, store.digest(of: partition) == request.digest {
             (reply.status, reply.evictions) = (.equal, evictions(of: partition))
-        } else if request.purpose != nil, request.fingerprints == nil {
+        } else if request.fingerprints == nil {
             reply.status = .differs
         } else {
             return page(for: request, reply, &context)
@@ -94,7 +94,7 @@ extension LocalReplica {
             return records.count + reply.skippedKeys.count * 8 < limit
         }
         dropCorrupt(corrupt, &context)
-        if request.purpose ?? .recovery == .recovery {
+        if request.purpose == .recovery {
             context.metrics.syncBytes += UInt64(records.count)
         } else {
             context.metrics.rebalance.sentBytes += UInt64(records.count)
@@ -108,7 +108,7 @@ extension LocalReplica {
         -> Int
     {
         let usual =
-            request.purpose ?? .recovery == .recovery
+            request.purpose == .recovery
             ? Self.recoveryPageBytes
             : context.isServingClients
                 ? TransferPacer.limitsUnderLoad.pageBytes : TransferPacer.idlePageBytes

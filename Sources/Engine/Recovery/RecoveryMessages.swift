@@ -14,8 +14,7 @@ struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
     /// The sender's tombstone GC state for the partition: the timestamps up to which it rejects
     /// writes and may have purged tombstones.
     var horizon: PurgeHorizon
-    /// Nil in protocol version 7, which has neither this field nor `fingerprints`.
-    var purpose: Purpose?
+    var purpose = Purpose.recovery
     /// The records that the sender has, and that the peer leaves out. If nil, the peer only reports
     /// whether the digests differ.
     var fingerprints: [UInt64]?
@@ -51,7 +50,6 @@ struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
         body.write(cursor)
         body.write(digest)
         body.write(horizon)
-        guard let purpose else { return body.bytes }
         body.write(purpose.rawValue)
         body.write(UInt8(fingerprints == nil ? 0 : 1))
         for fingerprint in fingerprints ?? [] { body.write(fingerprint) }
@@ -72,7 +70,6 @@ struct RecoveryPullMessage: DecodablePeerMessage, Equatable {
             let horizon = reader.readHorizon()
         else { return nil }
         self.init(partition: partition, cursor: cursor, digest: digest, horizon: horizon)
-        guard reader.remaining > 0 else { return }
         guard let purpose = reader.readUInt8().flatMap(Purpose.init),
             let hasFingerprints = reader.readUInt8(), hasFingerprints <= 1,
             reader.remaining.isMultiple(of: 8), hasFingerprints == 1 || reader.remaining == 0

@@ -228,9 +228,7 @@ extension ReplicaRecovery {
         var message = RecoveryPullMessage(
             partition: pull.partition, cursor: pull.cursor, digest: digest,
             horizon: replica.horizons[pull.partition])
-        if context.supportsRebalancing(pull.peer) {
-            (message.purpose, message.fingerprints) = (pull.purpose, pull.fingerprints)
-        }
+        (message.purpose, message.fingerprints) = (pull.purpose, pull.fingerprints)
         if pull.purpose != .recovery {
             context.metrics.rebalance.fingerprintBytes += UInt64(
                 8 * (pull.fingerprints?.count ?? 0))

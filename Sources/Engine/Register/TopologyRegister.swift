@@ -50,7 +50,7 @@ struct TopologyRegister {
     /// Resends requests, and starts the rounds that this node needs for itself: a read after it has
     /// lost its state (rule M4), and the completion of a proposal whose proposer has failed.
     mutating func tick(_ context: inout NodeContext) {
-        guard let topology = context.topology else { return }
+        guard context.topology != nil else { return }
         let now = context.now.instant
         if let deadline = round?.deadline, deadline <= now { round = nil }
         if let resendAt = round?.resendAt, resendAt <= now { sendRequests(&context) }
@@ -59,10 +59,6 @@ struct TopologyRegister {
         if let since = acceptedSince, since + context.timeouts.retry * 2 <= now {
             acceptedSince = now
             return propose(nil, &context)
-        }
-        // The topology cannot change before all members support the register.
-        guard topology.members.allSatisfy({ context.supportsRebalancing($0.id) }) else {
-            return markVerified(&context)
         }
         if context.votes == nil || context.topologyVerifiedAt == nil, previousBootDeadline <= now {
             start(RegisterRequest(.read), wanted: nil, &context)

@@ -356,7 +356,6 @@ extension LocalReplica {
     /// Loads what a previous boot has persisted. Call it before the node contacts any peer.
     mutating func restore(_ persisted: PersistedLogContents, _ context: inout NodeContext) {
         persistence.restore(persisted, &store, &horizons, &promises, &context)
-        store.migrateLegacyChunks()
         if !persisted.segments.isEmpty { partitions.waitForTime() }
     }
 

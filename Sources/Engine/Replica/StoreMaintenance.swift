@@ -20,7 +20,6 @@ struct StoreMaintenance {
     mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         store.releaseIdleSpare()
         store.use(hugePages: !context.isRebalancingUnderLoad)
-        store.migrateLegacyChunks()
         updateEvictionPartitions(&store, context)
         compactionBudget = 1 << 20
         expiryBudget = store.expiryBudget()

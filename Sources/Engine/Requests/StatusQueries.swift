@@ -16,10 +16,6 @@ package struct StatusQueries {
     mutating func ask(
         _ member: NodeID, for report: Report, _ request: RequestID, _ context: inout NodeContext
     ) throws(Failure) {
-        guard context.supportsRebalancing(member) else {
-            let name = context.name(of: member)
-            throw Failure(.notEnabled, "\(name) speaks protocol 7; use grepvine status instead")
-        }
         guard pending.count < Self.maxPending else {
             throw Failure(.overloaded, "too many status requests are in progress")
         }

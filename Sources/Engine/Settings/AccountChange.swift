@@ -109,7 +109,6 @@ extension Failure {
 extension ClusterView {
     /// Returns the topology with the changed accounts; nil if they are the same.
     func topology(after change: AccountChange) throws(Failure) -> Topology? {
-        try requireUpgraded(outdated)
         var draft = TopologyDraft(topology)
         draft.settings = nextSettings
         draft.settings.accounts = try change.applied(

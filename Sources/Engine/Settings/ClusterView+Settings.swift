@@ -30,8 +30,8 @@ extension ClusterView {
         return draft.build()
     }
 
-    /// The topology that gives a cluster from protocol version 7 its settings; nil if it has them,
-    /// or while a member has not reported its flags.
+    /// The topology that adds the settings to a cluster that formed without the flags of some
+    /// members; nil if it has settings, or while a member has not reported its flags.
     var topologyWithFirstSettings: Topology? {
         guard topology.settings.version == 0, flagValues.count == topology.members.count else {
             return nil

@@ -25,7 +25,7 @@ extension Node {
 }
 
 extension NodeContext {
-    /// The flags that a member has reported; nil if it has not, or runs protocol version 7.
+    /// The flags that a member has reported; nil if it has not.
     func flagValues(of member: NodeID) -> [String: String]? {
         member == id ? flags.values : peers[member]?.report?.flagValues
     }

@@ -5,7 +5,7 @@ import GrepvineGossip
 /// peers use.
 ///
 /// It is gossiped in `MemberMetadata.extra`, after the process name, and is not part of the
-/// topology. A node that advertises nothing sends the same bytes as earlier versions.
+/// topology.
 struct ClientEndpoint: Hashable, Sendable {
     /// Ends the process name. This byte never occurs in UTF-8.
     private static let separator: UInt8 = 0xff

@@ -49,16 +49,10 @@ extension ClusterFormation {
             return "\(prefix), and has no member to replace of the name given with --replace"
                 + (down.isEmpty ? "" : " (down: \(down.shortList))")
         }
-        var waiting =
+        let waiting =
             cluster.plan == nil
             ? "waiting to be admitted (see grepvine topology)"
             : "waiting for its current rebalance to finish"
-        let outdated = cluster.members.filter { !context.supportsRebalancing($0.id) }.map(\.name)
-        if cluster.isVersion7, !outdated.isEmpty {
-            waiting =
-                "waiting until all members are upgraded (\(outdated.sorted().shortList) may run an"
-                + " older release)"
-        }
         guard !down.isEmpty else { return "\(prefix); \(waiting)" }
         return "\(prefix); \(waiting); to replace a lost member instead, start this node with"
             + " --replace NAME (down: \(down.shortList))"

@@ -72,10 +72,7 @@ struct ClusterFormation {
         else {
             return false
         }
-        for other in others {
-            guard let report = context.peers[other.id]?.report else { return true }
-            if report.flagValues == nil, context.supportsRebalancing(other.id) { return true }
-        }
+        if others.contains(where: { context.flagValues(of: $0.id) == nil }) { return true }
         return !context.gossip.unreachableSeeds.isEmpty
     }
 
@@ -94,19 +91,12 @@ struct ClusterFormation {
         let clusterID = NodeID(high: generator.next(), low: generator.next())
         // The highest replication factor wins, so that no node gets fewer copies than it asked for.
         let peers = context.peers
-        var replicas = members.compactMap { peers[$0.id]?.report?.settings.replicas }
+        let replicas = members.compactMap { peers[$0.id]?.report?.settings.replicas }
             .reduce(context.configuration.replicas, max)
-        var (members, settings) = (members, ClusterSettings())
-        if members.allSatisfy({ context.supportsRebalancing($0.id) }) {
-            // Without the flags of all members, the rebalancer adds the settings later.
-            let flags = members.compactMap { context.flagValues(of: $0.id) }
-            if flags.count == members.count { settings = ClusterSettings(flags: flags) }
-        } else if members.contains(where: { !$0.process.isEmpty }) {
-            // Version 7 cannot name processes. It limits the replicas to their number instead.
-            let processes = members.map { $0.process.isEmpty ? $0.id.description : $0.process }
-            replicas = min(replicas, Set(processes).count)
-            for index in members.indices { members[index].process = "" }
-        }
+        // Without the flags of all members, the rebalancer adds the settings later.
+        let flags = members.compactMap { context.flagValues(of: $0.id) }
+        let settings =
+            flags.count == members.count ? ClusterSettings(flags: flags) : ClusterSettings()
         let topology = Topology.initial(
             cluster: context.configuration.cluster, clusterID: clusterID, members: members,
             replicas: replicas, settings: settings)

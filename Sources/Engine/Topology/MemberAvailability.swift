@@ -69,8 +69,8 @@ extension NodeContext {
         if peer.isReportCurrent, let report = peer.report {
             return report.isInSync ? .inSync : .recovering
         }
-        // Gossip may still describe the peer's previous boot. It decides only for a peer that sends
-        // no report, because it runs an older version.
+        // Gossip may still describe the peer's previous boot. It decides only for a peer whose
+        // report has not arrived in time.
         let awaitsReport = now.instant < peer.connectedAt + .seconds(1)
         return !awaitsReport && seen.metadata.recovering == 0 ? .inSync : .recovering
     }

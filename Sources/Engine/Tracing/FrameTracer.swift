@@ -9,8 +9,6 @@ struct FrameTracer {
     let peer: NodeID
     let name: String
     let address: Address
-    /// Whether the peer records spans, and marks its replies to traced batches.
-    let acceptsContext: Bool
     /// The time after which a request without a deadline of its own has failed.
     let timeout: Duration
 
@@ -25,10 +23,9 @@ struct FrameTracer {
         case .none: break
         case .reply: if kind.isBatchReply { header.trace = span.record.context }
         case .notice:
-            guard acceptsContext, recorder.isEnabled, span.admitDescendant() else { break }
+            guard recorder.isEnabled, span.admitDescendant() else { break }
             header.trace = span.successor.record.context
         case .request(let family, let method):
-            guard acceptsContext else { break }
             let timeout = header.deadline == 0 ? timeout : .milliseconds(header.deadline)
             let call = call(CallID(family, number), method, timeout: timeout)
             header.trace = call?.record.context ?? .none

@@ -36,9 +36,7 @@ extension NodeContext {
             peer.outbox.tracer = span.map {
                 FrameTracer(
                     span: $0, recorder: spans, peer: peer.id, name: peer.name,
-                    address: peer.address,
-                    acceptsContext: peer.protocolVersion >= ProtocolVersion.rebalancing,
-                    timeout: timeouts.operation)
+                    address: peer.address, timeout: timeouts.operation)
             }
         }
         defer { currentSpan = span }

@@ -57,14 +57,12 @@ struct OwnerStreams {
     /// Whether a quorum of the partition's owners can confirm registrations.
     static func canConfirm(_ partition: Partition, _ context: borrowing NodeContext) -> Bool {
         guard let topology = context.topology else { return false }
-        return topology.owners(of: partition).count { supportsTracking($0, context) }
+        return topology.owners(of: partition).count { isConnected($0, context) }
             >= topology.repliesNeeded(at: .quorum, for: partition)
     }
 
-    private static func supportsTracking(_ node: NodeID, _ context: borrowing NodeContext) -> Bool {
-        guard node != context.id else { return true }
-        guard let peer = context.peers[node] else { return false }
-        return peer.isConnected && peer.protocolVersion >= ProtocolVersion.rebalancing
+    private static func isConnected(_ node: NodeID, _ context: borrowing NodeContext) -> Bool {
+        node == context.id || context.peers[node]?.isConnected == true
     }
 
     /// Opens the missing streams, continues their registrations, and sends a heartbeat on each.
@@ -75,7 +73,7 @@ struct OwnerStreams {
         times = times.suffix(Self.maxHeartbeats - 1) + [context.now.instant]
         let members = (context.topology?.members ?? []).map(\.id)
         streams = streams.filter { members.contains($0.key) }
-        for node in members where Self.supportsTracking(node, context) {
+        for node in members where Self.isConnected(node, context) {
             if streams[node] == nil {
                 streams[node] = Stream(
                     next: TrackMessage(stream: context.nextID()), followsGap: followsGap)

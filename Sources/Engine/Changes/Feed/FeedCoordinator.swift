@@ -148,12 +148,6 @@ struct FeedCoordinator {
         guard let topology = context.topology, context.time.isKnown || context.isSoleOwner else {
             throw Failure(.notReady, "this node has not yet learned the cluster time")
         }
-        if let outdated = topology.members.first(where: { !context.supportsRebalancing($0.id) }) {
-            throw Failure(
-                .unavailable,
-                "the change feed requires protocol version 8 on all members, and node"
-                    + " \(outdated.name) is not known to support it")
-        }
         guard case .cursor(let text) = query.start else { return nil }
         let cursor = try FeedCursor(text, cluster: topology.clusterID)
         guard cursor.epoch <= topology.epoch else {

@@ -61,10 +61,6 @@ struct FeedSource {
         guard awaitedSince == nil, retryAt <= context.now.instant, context.isReachable(node) else {
             return
         }
-        // A member may have been restarted with an older release since the stream was opened.
-        guard subscription != nil || context.hasJournal(node) else {
-            return fail(retryingAfter: Self.batchTimeout, &context)
-        }
         awaitedSince = context.now.instant
         if let subscription {
             _ = context.send(JournalCreditMessage(batch: nextBatch), subscription, to: node)
@@ -197,11 +193,5 @@ extension FeedSource {
 
     mutating func receive(_ reply: JournalProbeReply, to request: UInt64) {
         if request == awaitedProbe { (report, awaitedProbe) = (reply, nil) }
-    }
-}
-
-extension NodeContext {
-    fileprivate func hasJournal(_ node: NodeID) -> Bool {
-        node == id || peers[node]?.protocolVersion ?? 0 >= ProtocolVersion.rebalancing
     }
 }

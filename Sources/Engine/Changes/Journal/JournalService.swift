@@ -131,9 +131,7 @@ extension JournalService {
 
     /// Sends the remaining time of the activation to a peer, if there is any.
     func announce(to peer: NodeID, _ context: inout NodeContext) {
-        guard activeUntil > context.now.instant,
-            context.peers[peer]?.protocolVersion ?? 0 >= ProtocolVersion.rebalancing
-        else { return }
+        guard activeUntil > context.now.instant else { return }
         let message = JournalActivationMessage(remaining: activeUntil - context.now.instant)
         _ = context.send(message, 0, to: peer)
     }
