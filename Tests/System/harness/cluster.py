@@ -137,8 +137,10 @@ class Cluster(ProcessGroup):
         wait_until(
             "the nodes are ready", lambda: all(map(Node.is_ready, self.members)), self.timeout)
         for node in self.members:
-            node.require("topology", "--wait", timeout=self.timeout)
             wait_until(f"{node} is healthy", lambda: node.run("status")[0] == 0, self.timeout)
+            # The command waits for seconds, even if nothing moves.
+            if "nothing is moving" not in node.require("topology"):
+                node.require("topology", "--wait", timeout=self.timeout)
 
     def await_sync(self):
         """Waits until all earlier writes have reached all of their replicas."""
