@@ -47,7 +47,7 @@ extension Node {
     /// changed.
     private mutating func membersChanged() {
         let unreachable = context.peers.all.filter { $0.isConnected && !$0.isReachable }.map(\.id)
-        updatingPeers { $0.context.updatePeers() }
+        context.updatePeers()
         for peer in unreachable where context.isReachable(peer) { peerReturned(peer) }
         seekTopology()
     }

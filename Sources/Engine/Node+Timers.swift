@@ -9,29 +9,20 @@ extension Node {
         if hasFeedWork { return context.now.instant }
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
-        next = min(next, min(reads.hedging.nextDeadline, nextIngestStep))
-        next = min(next, min(jobs.nextWake(context), atomicCommands.forwarded.nextCheck))
-        next = min(next, min(recovery.nextRetry, antiEntropy.nextDue))
-        next = min(next, journalService.nextStep(now: context.now.instant))
-        next = min(next, min(recovery.moves.resumeAt, rebalancer.nextWake))
-        return min(
-            min(next, nextMaintenance), min(replica.maintenance.nextSliceAt, nextFastPathTimeout))
-    }
-
-    /// When the oldest pending fast-path read or write reaches the retry timeout.
-    private var nextFastPathTimeout: Instant {
-        let write = writes.fastPath.oldest.map { writes.fastPath[$0].startedAt } ?? .distantFuture
-        let read = reads.fastPath.oldest.map { reads.fastPath[$0].startedAt } ?? .distantFuture
-        let oldest = min(write, read)
-        return oldest == .distantFuture ? oldest : oldest + context.timeouts.retry
+        next = min(next, min(reads.nextWake(context), nextIngestStep))
+        next = min(next, min(jobs.nextWake(context), atomicCommands.nextWake))
+        next = min(next, min(recovery.nextWake, antiEntropy.nextWake))
+        next = min(next, journalService.nextWake(now: context.now.instant))
+        next = min(next, min(writes.nextWake(context), rebalancer.nextWake))
+        return min(next, min(nextMaintenance, replica.maintenance.nextSliceAt))
     }
 
     mutating func wake() {
         if context.gossip.nextWake <= context.now.instant {
             stepGossip { $0.wake(now: $1, into: &$2) }
         }
-        writes.handleFastPathTimeouts(&context)
-        reads.handleFastPathTimeouts(&context, &replica)
+        writes.wake(&context)
+        reads.wake(&context, &replica)
         dispatchEvents()
         for deadline in context.timers.takeDue(at: context.now.instant) {
             dispatch(deadline)
@@ -40,73 +31,71 @@ extension Node {
         checkForwardedCommands()
         advanceIngest()
         reads.hedgeIfDue(&context, &replica)
-        clockSync.pollPeers(&context, &replica)
+        clockSync.wake(&context, &replica)
         dispatchEvents()
-        if recovery.nextRetry <= context.now.instant { recovery.retry(&context, replica) }
-        if recovery.moves.resumeAt <= context.now.instant {
-            recovery.advanceMoves(&context, &replica)
-        }
+        recovery.wake(&context, &replica)
         if rebalancer.nextWake <= context.now.instant { stepRebalance() }
         if jobs.nextWake(context) <= context.now.instant { stepJobs() }
-        if journalService.nextStep(now: context.now.instant) <= context.now.instant {
-            journalService.step(&context, replica)
+        if journalService.nextWake(now: context.now.instant) <= context.now.instant {
+            journalService.wake(&context, replica)
             dispatchEvents()
         }
-        if antiEntropy.nextDue <= context.now.instant {
-            antiEntropy.runDueComparisons(&context, replica)
-        }
+        if antiEntropy.nextWake <= context.now.instant { antiEntropy.wake(&context, replica) }
         if replica.maintenance.nextSliceAt <= context.now.instant {
             replica.continueMaintenance(context)
         }
-        if nextMaintenance <= context.now.instant {
-            nextMaintenance = context.now.instant + .milliseconds(100)
-            replica.beginMaintenance(context)
-            replica.persistProgress(&context)
-            reporter.tick(&context, replica)
-            indexer.tick(&context, &replica)
-            memoryMonitor.check(&context, replica)
-            tickRebalancing()
-            clockSync.detectSilentPeers(
-                hasRequests: context.isServingClients || atomicCommands.forwarded.count > 0,
-                &context)
-            atomicCommands.recoverFromSilentProposers(&context, &replica)
-            access.tick(&context)
-            context.tickSpans()
-            jobs.tick(context, replica)
-            handoff.tick(&context)
-            dispatchEvents()
-            replica.checkIsolation(context)
-            updateReplicaLag()
-            antiEntropy.reportLaggingOwners(&context)
-            antiEntropy.catchUp(&context, &replica)
-            writes.releaseSpareCapacity()
-            reads.releaseSpareCapacity()
-            atomicCommands.queues.releaseSpareCapacity()
-            context.replies.order.releaseSpareCapacity()
-            context.replies.budget.forgetSizes()
-            expireDeferredReads()
-            atomicCommands.resolveOverduePromises(&context, &replica)
-            atomicCommands.scanForOrphanChunks(&context, &replica)
-            replica.replyCache.expire(now: context.now.instant)
-            atomicCommands.updateBlockedKeys(&replica)
-            journalService.tick(&context, &replica)
-            feeds.tick(&context)
-            distributeChanges()
-            holders.tick(context, &replica)
-            tracker.tick(&context)
-            pubSub.publishKeyEvents(&context, &replica)
-            dispatchEvents()
-            antiEntropy.expireExchanges(&context, replica)
-            tombstoneGC.handleRoundTimeouts(&context, &replica)
-            if tombstoneGC.isPollDue(&context, replica) {
-                tombstoneGC.startPoll(from: watermark, &context, &replica)
-            }
-            if context.configuration.plantedBug == .ageBasedPurge {
-                tombstoneGC.purgeByAge(&context, &replica)
-            }
-            antiEntropy.scrub(&context, &replica)
-        }
+        if nextMaintenance <= context.now.instant { tick() }
         if isBatching, hasFeedWork { stepFeeds() }
+    }
+
+    /// The periodic work.
+    private mutating func tick() {
+        nextMaintenance = context.now.instant + .milliseconds(100)
+        replica.beginMaintenance(context)
+        replica.persistProgress(&context)
+        reporter.tick(&context, replica)
+        indexer.tick(&context, &replica)
+        memoryMonitor.tick(&context, replica)
+        tickRebalancing()
+        clockSync.detectSilentPeers(
+            hasRequests: context.isServingClients || atomicCommands.forwarded.count > 0,
+            &context)
+        atomicCommands.recoverFromSilentProposers(&context, &replica)
+        access.tick(&context)
+        context.tickSpans()
+        jobs.tick(context, replica)
+        handoff.tick(&context)
+        dispatchEvents()
+        replica.checkIsolation(context)
+        updateReplicaLag()
+        antiEntropy.reportLaggingOwners(&context)
+        antiEntropy.catchUp(&context, &replica)
+        writes.releaseSpareCapacity()
+        reads.releaseSpareCapacity()
+        atomicCommands.queues.releaseSpareCapacity()
+        context.replies.order.releaseSpareCapacity()
+        context.replies.budget.forgetSizes()
+        expireDeferredReads()
+        atomicCommands.resolveOverduePromises(&context, &replica)
+        atomicCommands.scanForOrphanChunks(&context, &replica)
+        replica.replyCache.expire(now: context.now.instant)
+        atomicCommands.updateBlockedKeys(&replica)
+        journalService.tick(&context, &replica)
+        feeds.tick(&context)
+        distributeChanges()
+        holders.tick(context, &replica)
+        tracker.tick(&context)
+        pubSub.publishKeyEvents(&context, &replica)
+        dispatchEvents()
+        antiEntropy.expireExchanges(&context, replica)
+        tombstoneGC.handleRoundTimeouts(&context, &replica)
+        if tombstoneGC.isPollDue(&context, replica) {
+            tombstoneGC.startPoll(from: watermark, &context, &replica)
+        }
+        if context.configuration.plantedBug == .ageBasedPurge {
+            tombstoneGC.purgeByAge(&context, &replica)
+        }
+        antiEntropy.scrub(&context, &replica)
     }
 
     private mutating func dispatch(_ deadline: TimerEvent) {

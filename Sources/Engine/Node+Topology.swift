@@ -37,16 +37,16 @@ extension Node {
         keyspaceQueries.recordMasters(of: changed, context, replica)
         writes.fallBack(in: changed, &context)
         for peer in context.peers.all { peer.outbox.closeFrame() }
-        if old != nil { register.adoptTopology(&context) }
-        updatingPeers { $0.formation.adopt(new, &$0.context, &$0.replica) }
+        if old != nil { register.adopt(&context) }
+        formation.adopt(new, &context, &replica)
         // Peers get the topology before any request that was routed by it (rule M1).
         let message = TopologyMessage(new).encoded()
         for peer in context.peers.all where peer.isConnected {
             _ = context.send(.topology, context.nextID(), message, to: peer.id)
             // A comparison in every epoch of a plan would keep any from finishing.
-            if old == nil || new.plan == nil { antiEntropy.start(with: peer.id, &context) }
+            if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, &context) }
         }
-        journalService.adoptTopology(after: old, context, replica)
+        journalService.adopt(after: old, context, replica)
         applySettings(of: new, after: old)
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
@@ -59,16 +59,16 @@ extension Node {
 
     /// Continues the work in flight on partitions whose owners have changed.
     private mutating func reroute(_ changed: PartitionSet) {
-        tombstoneGC.adoptTopology(changing: changed, &context)
-        antiEntropy.adoptTopology(changing: changed, &context)
-        handoff.adoptTopology(changing: changed, &context)
+        tombstoneGC.reroute(changed, &context)
+        antiEntropy.reroute(changed, &context)
+        handoff.reroute(changed, &context)
         writes.reroute(changed, &context, &replica)
         reads.reroute(changed, &context, &replica)
-        atomicCommands.rerouteOutcomeQueries(changed, &context, &replica)
-        greps.adoptTopology(&context, replica)
-        keyspaceQueries.adoptTopology(&context, replica)
-        flushes.adoptTopology(&context, &replica)
-        tracker.adoptTopology(changing: changed)
+        atomicCommands.reroute(changed, &context, &replica)
+        greps.reroute(&context, replica)
+        keyspaceQueries.reroute(&context, replica)
+        flushes.reroute(&context, &replica)
+        tracker.reroute(changed)
     }
 
     /// Forms a cluster if possible, and requests the topology from members that have a newer one.

@@ -186,15 +186,15 @@ package struct Node: ~Copyable {
             if let change = access.handle(result, &context) { propose(change) }
         case .sessionClosed(let session):
             access.sessionClosed(session)
-            context.spans.endRequests(of: session)
-            greps.closeStreams(of: session, &context)
-            feeds.closeStreams(of: session, &context)
+            context.spans.sessionClosed(session)
+            greps.sessionClosed(session, &context)
+            feeds.sessionClosed(session, &context)
             context.replies.releaseChunkedReads(of: session)
             context.cancelWaitingReads(of: session)
             ingest.sessionClosed(session)
-            keyspaceQueries.cancelStatistics(of: session)
-            atomicCommands.cancelTransactions(of: session, &context, &replica)
-            pubSub.subscriptions.removeAll(of: session)
+            keyspaceQueries.sessionClosed(session)
+            atomicCommands.sessionClosed(session, &context, &replica)
+            pubSub.sessionClosed(session)
             tracker.sessionClosed(session, &context)
         case .resolved(let name, let addresses):
             stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }

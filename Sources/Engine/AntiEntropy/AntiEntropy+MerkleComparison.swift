@@ -8,7 +8,7 @@ import GrepvineTransport
 extension AntiEntropy {
     /// Schedules an immediate comparison with a peer that has just connected, since either side may
     /// have changed while disconnected.
-    mutating func start(with peer: NodeID, _ context: inout NodeContext) {
+    mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
         let schedule = AntiEntropySchedule(minInterval: context.configuration.repair.interval)
         if peerStates[peer] == nil {
             peerStates[peer] = AntiEntropyPeerState(deadline: .start, schedule: schedule)
@@ -22,7 +22,7 @@ extension AntiEntropy {
     }
 
     /// Forgets the differences in partitions that this node no longer shares with a peer.
-    mutating func adoptTopology(changing changed: PartitionSet, _ context: inout NodeContext) {
+    mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
         guard let topology = context.topology else { return }
         for peer in peerStates.keys.sorted() {
             let unshared = changed.elements.filter {
@@ -34,13 +34,13 @@ extension AntiEntropy {
                 state.differing.subtract(PartitionSet(unshared))
             }
             guard topology.member(peer) == nil else { continue }
-            stop(with: peer)
+            linkDown(peer)
             peerStates[peer] = nil
         }
     }
 
     /// Cancels all comparisons and exchanges with a peer that has disconnected.
-    mutating func stop(with peer: NodeID) {
+    mutating func linkDown(_ peer: NodeID) {
         update(peer) { state in
             state.stage = .idle
             state.deadline = .distantFuture
@@ -99,8 +99,7 @@ extension AntiEntropy {
         }
     }
 
-    mutating func runDueComparisons(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
-    {
+    mutating func wake(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         for peer in duePeers(at: context.now.instant) { handleDeadline(peer, &context, replica) }
         reschedule()
     }

@@ -22,7 +22,7 @@ struct AntiEntropy {
     /// The peer of the most recently started exchange, for round-robin scheduling.
     var latestPeer: NodeID?
     /// A lower bound on the earliest deadline in `peerStates`.
-    private(set) var nextDue = Instant.distantFuture
+    private(set) var nextWake = Instant.distantFuture
 
     /// Maximum number of concurrent exchanges (sessions that reconcile records with a peer) that
     /// this node initiates. It rejects exchanges initiated by peers while it holds `maxSnapshots`
@@ -46,16 +46,16 @@ struct AntiEntropy {
 
     mutating func jitter() -> UInt64 { random.next() >> 1 }
 
-    /// Mutates a peer's state, if it has any, and keeps `nextDue` valid.
+    /// Mutates a peer's state, if it has any, and keeps `nextWake` valid.
     mutating func update(_ peer: NodeID, _ change: (inout AntiEntropyPeerState) -> Void) {
         guard let index = peerStates.index(forKey: peer) else { return }
         change(&peerStates.values[index])
-        nextDue = min(nextDue, peerStates.values[index].deadline)
+        nextWake = min(nextWake, peerStates.values[index].deadline)
     }
 
-    /// Recomputes `nextDue`.
+    /// Recomputes `nextWake`.
     mutating func reschedule() {
-        nextDue = peerStates.values.reduce(.distantFuture) { min($0, $1.deadline) }
+        nextWake = peerStates.values.reduce(.distantFuture) { min($0, $1.deadline) }
     }
 
     /// Returns the peers whose deadline has passed, sorted by ID.

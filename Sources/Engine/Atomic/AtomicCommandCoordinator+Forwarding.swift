@@ -264,8 +264,8 @@ extension AtomicCommandCoordinator {
 
     /// Handles a broken connection to `owner`: for each command that was forwarded to it, asks the
     /// replicas whether the command was applied.
-    mutating func failAll(
-        at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    mutating func linkDown(
+        _ owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         activeTransactions = activeTransactions.filter { $0.value.coordinator != owner }
         failOutcomeQueries(at: owner, &context, &replica)

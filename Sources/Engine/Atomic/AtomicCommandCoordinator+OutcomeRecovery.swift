@@ -96,7 +96,7 @@ extension AtomicCommandCoordinator {
     }
 
     /// Asks the new owners of these partitions about the commands whose outcome is being recovered.
-    mutating func rerouteOutcomeQueries(
+    mutating func reroute(
         _ changed: PartitionSet, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         for requestID in outcomeQueries.values.sorted() {

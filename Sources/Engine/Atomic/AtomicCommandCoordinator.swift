@@ -41,6 +41,8 @@ struct AtomicCommandCoordinator {
         count > 0 || !forwarded.isEmpty || transactions.values.contains { !$0.isBlocked }
     }
 
+    var nextWake: Instant { forwarded.nextCheck }
+
     /// The first request ID of each recent frame with forwarded commands, remembered so that a
     /// duplicated frame is executed only once.
     private var received: Set<MessageID> = []

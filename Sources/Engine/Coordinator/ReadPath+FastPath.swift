@@ -319,7 +319,7 @@ extension ReadPath {
 
     /// Moves reads that have waited for the retry interval to the general path, which retries each
     /// of them individually.
-    mutating func handleFastPathTimeouts(
+    mutating func wake(
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         let cutoff = context.now.instant - context.timeouts.retry
@@ -332,5 +332,12 @@ extension ReadPath {
     /// Moves all fast-path reads to the general path, after a connection failure.
     mutating func fallBackAll(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         while let oldest = fastPath.oldest { fallBack(oldest, &context, &replica) }
+    }
+
+    /// When a read is due to be hedged, or the oldest fast-path read reaches the retry timeout.
+    func nextWake(_ context: borrowing NodeContext) -> Instant {
+        guard let oldest = fastPath.oldest else { return hedging.nextDeadline }
+        let timeout = fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds
+        return min(hedging.nextDeadline, Instant(nanoseconds: timeout))
     }
 }

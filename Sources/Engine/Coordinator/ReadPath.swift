@@ -266,8 +266,8 @@ struct ReadPath: ~Copyable {
         }
     }
 
-    mutating func failAll(
-        at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    mutating func linkDown(
+        _ owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         for id in generalPath.keys.sorted()
         where generalPath[id]?.outstanding.contains(where: { $0.owner == owner }) == true {

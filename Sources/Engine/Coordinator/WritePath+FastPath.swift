@@ -264,7 +264,7 @@ extension WritePath {
 
     /// Moves writes that have waited for the retry interval to the general path, which resends each
     /// of them individually. Those that only lagging replicas lack become hints instead.
-    mutating func handleFastPathTimeouts(_ context: inout NodeContext) {
+    mutating func wake(_ context: inout NodeContext) {
         let cutoff = context.now.instant - context.timeouts.retry
         while let oldest = fastPath.oldest, fastPath[oldest].startedAt <= cutoff {
             if !retireIfOnlyLaggingRemain(oldest, context) { fallBack(oldest, &context) }
@@ -275,5 +275,12 @@ extension WritePath {
     /// Moves all fast-path writes to the general path, after a connection failure.
     mutating func fallBackAll(_ context: inout NodeContext) {
         while let oldest = fastPath.oldest { fallBack(oldest, &context) }
+    }
+
+    /// When the oldest fast-path write reaches the retry timeout.
+    func nextWake(_ context: borrowing NodeContext) -> Instant {
+        guard let oldest = fastPath.oldest else { return .distantFuture }
+        return Instant(
+            nanoseconds: fastPath[oldest].startedAt.nanoseconds + context.retryNanoseconds)
     }
 }

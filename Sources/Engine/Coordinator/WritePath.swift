@@ -362,8 +362,8 @@ struct WritePath: ~Copyable {
     }
 
     /// Handles a broken connection to a replica, whose outstanding replies will never arrive.
-    mutating func failAll(
-        at owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    mutating func linkDown(
+        _ owner: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         for id in generalPath.ids where generalPath[id]?.coordinator.owners.contains(owner) == true
         {

@@ -14,7 +14,7 @@ struct OutOfMemoryMonitor {
     private var loggedRejectionCount: UInt64 = 0
 
     /// Updates `isFull`, and logs a warning once a minute while memory is full.
-    mutating func check(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         let rejections = replica.store.rejectedMerges
         let isAtLimit = replica.store.isFull && context.limits.eviction == .noeviction
         if rejections > self.lastRejectionCount || isAtLimit {

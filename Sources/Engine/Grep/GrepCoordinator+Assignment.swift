@@ -165,8 +165,8 @@ extension GrepCoordinator {
         pump(id, &context, replica)
     }
 
-    mutating func failSearches(
-        at owner: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    mutating func linkDown(
+        _ owner: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         for id in streams.keys.sorted() {
             for source in streams[id]?.sources ?? [] where source.owner == owner {

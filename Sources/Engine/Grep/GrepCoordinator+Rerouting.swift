@@ -38,7 +38,7 @@ extension GrepCoordinator {
     }
 
     /// Resumes the searches that have waited for the topology that the node has just adopted.
-    mutating func adoptTopology(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func reroute(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         for id in streams.keys.sorted() {
             for source in streams[id]?.sources ?? []
             where source.isDeferred && !source.isFinished && source.epoch <= context.epoch {

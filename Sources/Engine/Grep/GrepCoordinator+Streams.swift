@@ -223,7 +223,7 @@ extension GrepCoordinator {
     }
 
     /// Closes all streams of a disconnected client.
-    mutating func closeStreams(of session: UInt64, _ context: inout NodeContext) {
+    mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
         for id in streams.keys.sorted() where streams[id]?.session == session {
             closeStream(id, &context)
         }

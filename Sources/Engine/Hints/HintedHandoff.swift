@@ -121,7 +121,7 @@ extension HintedHandoff {
     }
 
     /// Starts the replay when a connection to the owner is established.
-    mutating func handleConnect(_ owner: NodeID, _ context: inout NodeContext) {
+    mutating func linkUp(_ owner: NodeID, _ context: inout NodeContext) {
         guard targets[owner] != nil else { return }
         update(owner) { target in
             target.resetAfterConnect()
@@ -208,7 +208,7 @@ extension HintedHandoff {
 
     /// Drops the hints for nodes that no longer own the partitions. Their successors have copied
     /// the writes from other owners, or get them by anti-entropy.
-    mutating func adoptTopology(changing changed: PartitionSet, _ context: inout NodeContext) {
+    mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
         guard let topology = context.topology else { return }
         for owner in owners {
             for partition in changed.elements where !topology.isOwner(owner, of: partition) {
@@ -219,7 +219,7 @@ extension HintedHandoff {
     }
 
     /// Requeues all in-flight hints after the connection to the owner was lost.
-    mutating func handleDisconnect(from owner: NodeID) {
+    mutating func linkDown(_ owner: NodeID) {
         spans.removeValue(forKey: owner)?.end(.disconnected)
         guard let target = targets[owner], !target.inFlight.isEmpty else { return }
         for requestID in target.inFlight.keys.sorted() { update(owner) { $0.requeue(requestID) } }

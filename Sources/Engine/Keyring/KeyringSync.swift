@@ -215,14 +215,14 @@ extension KeyringSync {
 
     /// Sends this node's keyring version and key IDs to a newly connected peer, and the encrypted
     /// keyring itself if the peer is known to have an older one.
-    mutating func sendState(to peer: NodeID, _ context: inout NodeContext) {
+    mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
         guard ring != nil else { return }
         _ = context.send(KeyringStateMessage(ring), context.nextID(), to: peer)
         _ = offer(to: peer, context.nextID(), &context)
     }
 
     /// Stops waiting for replies from a disconnected peer.
-    mutating func peerDisconnected(_ peer: NodeID, _ context: inout NodeContext) {
+    mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
         for id in queries.keys.sorted()
         where queries[id]?.waiting.contains(peer) == true {
             queries[id]?.waiting.removeAll { $0 == peer }

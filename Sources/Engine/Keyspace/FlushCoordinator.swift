@@ -110,7 +110,7 @@ struct FlushCoordinator {
     }
 
     /// Judges the flushes in progress by the topology that the node has just adopted.
-    mutating func adoptTopology(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    mutating func reroute(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         for flushID in pending.keys.sorted() { advanceFlush(flushID, &context, &replica) }
     }
 
@@ -196,8 +196,8 @@ struct FlushCoordinator {
 
     /// Stops waiting for a disconnected member. The flush continues if the remaining members form a
     /// majority for every partition, and fails otherwise.
-    mutating func handleDisconnect(
-        from peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    mutating func linkDown(
+        _ peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         replica.flushFences.liftAll(of: peer)
         for flushID in pending.keys.sorted() {

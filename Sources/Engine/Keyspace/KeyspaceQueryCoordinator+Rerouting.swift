@@ -47,7 +47,7 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Restarts the queries that have waited for the topology that the node has just adopted.
-    mutating func adoptTopology(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func reroute(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         for id in pending.keys.sorted() {
             guard let query = pending[id], query.awaitedEpoch ?? .max <= context.epoch else {
                 continue

@@ -211,7 +211,7 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Abandons the requests for statistics of a closed connection.
-    mutating func cancelStatistics(of session: UInt64) {
+    mutating func sessionClosed(_ session: UInt64) {
         guard !statistics.isEmpty else { return }
         let others = statistics.filter { $0.value.request.session != session }
         statistics = others

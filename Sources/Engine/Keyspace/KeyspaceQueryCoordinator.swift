@@ -395,8 +395,8 @@ extension KeyspaceQueryCoordinator {
     }
 
     /// Retries all queries that are waiting for a disconnected peer.
-    mutating func failAll(
-        at peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    mutating func linkDown(
+        _ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         reassignStatistics(at: peer, &context, replica)
         for id in pending.keys.sorted() {

@@ -19,6 +19,10 @@ struct MemberReporter {
             flagValues: context.topology?.settings.version ?? 0 == 0 ? context.flags.values : nil)
     }
 
+    func linkUp(_ peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        sendReport(to: peer, &context, replica)
+    }
+
     func sendReport(
         to peer: NodeID, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {

@@ -34,7 +34,7 @@ extension Node {
             case .request(let request, let id, let timeout):
                 handleRequest(request, id, deadline: timeout)
                 dispatchEvents()
-            case .closeGreps: greps.closeStreams(of: RequestOrigin.job.session, &context)
+            case .closeGreps: greps.sessionClosed(RequestOrigin.job.session, &context)
             }
         }
     }

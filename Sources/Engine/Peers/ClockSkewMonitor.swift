@@ -22,7 +22,7 @@ extension ClockSkewMonitor {
     private static let maxPendingRequests = 8
 
     /// Requests the time from all connected peers if the poll interval has elapsed.
-    mutating func pollPeers(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+    mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard nextPoll <= context.now.instant else { return }
         nextPoll = context.now.instant + Self.pollInterval
         context.time.members = context.topology?.members.count { $0.state != .joining } ?? 0
@@ -35,6 +35,10 @@ extension ClockSkewMonitor {
         if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
         warnAboutSkew(&context)
         renewBootEpoch(&context)
+    }
+
+    mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        requestTime(from: peer, &context)
     }
 
     mutating func requestTime(from peer: NodeID, _ context: inout NodeContext) {

@@ -61,6 +61,9 @@ extension NodeContext {
                 wanted[member.id] = (member.name, member.address)
             }
         }
+        for peer in peers.all where peer.isConnected && wanted[peer.id] == nil {
+            events.append(.peerDeleted(peer.id))
+        }
         let ids = wanted.keys.sorted()
         let before = peers.all.map { PeerEndpoint(id: $0.id, address: $0.address) }
         peers.all = ids.map { id in
@@ -109,5 +112,34 @@ extension NodeContext {
     func mayBecomeSoleOwner(_ replica: borrowing LocalReplica) -> Bool {
         guard !isSoleOwner, replica.promises.isEmpty else { return false }
         return topology?.members.map(\.id) == [id] && !peers.all.contains(where: \.isConnected)
+    }
+
+    /// Marks a peer as connected. Returns false if it is unknown or was connected already.
+    mutating func linkUp(_ peer: NodeID, protocolVersion version: UInt16) -> Bool {
+        guard let index = peers.position(of: peer), !peers.all[index].isConnected
+        else {
+            return false
+        }
+        peers.all[index].isConnected = true
+        peers.all[index].connectedAt = now.instant
+        peers.all[index].protocolVersion = version
+        peers.all[index].isDialingBack = false
+        peers.all[index].health = PeerHealth()
+        log(.debug, "link-up", ["peer": .text(peers.all[index].name)])
+        return true
+    }
+
+    /// Marks a peer as disconnected and discards its output. Returns whether it was connected.
+    mutating func linkDown(_ peer: NodeID) -> Bool {
+        guard let index = peers.position(of: peer) else { return false }
+        peers.all[index].isDialingBack = false
+        peers.all[index].outbox.removeAll()
+        guard peers.all[index].isConnected else { return false }
+        peers.all[index].isConnected = false
+        peers.all[index].isReportCurrent = false
+        peers.all[index].disconnectedAt = now.instant
+        log(.debug, "link-down", ["peer": .text(peers.all[index].name)])
+        gossip.linkChanged(to: peer, isUp: false, now: now.instant)
+        return true
     }
 }

@@ -34,12 +34,12 @@ extension PubSub {
         guard subscriptions.keyEventFilter > .none, nextInterestAnnouncement <= context.now.instant
         else { return }
         nextInterestAnnouncement = context.now.instant + Self.interestInterval
-        for peer in reachablePeers(context) { announceInterest(to: peer, &context) }
+        for peer in reachablePeers(context) { linkUp(peer, &context) }
     }
 
     /// Tells a peer which keyspace events this node's subscribers need. A peer that has just
     /// connected may become a master before the next periodic announcement.
-    func announceInterest(to peer: NodeID, _ context: inout NodeContext) {
+    func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
         let filter = subscriptions.keyEventFilter
         guard filter > .none, context.configuration.respMode == .proxy else { return }
         let payload: [UInt8] = filter == .writes ? [1] : []

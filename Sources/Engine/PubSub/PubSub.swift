@@ -100,4 +100,6 @@ package struct PubSub {
         for peer in pending.waiting.sorted() { context.recordTimeout(of: peer) }
         context.reply(.atomic(.count(pending.receivers), .zero), to: pending.request)
     }
+
+    mutating func sessionClosed(_ session: UInt64) { subscriptions.removeAll(of: session) }
 }

@@ -122,7 +122,7 @@ struct Rebalancer {
     }
 
     /// Forgets the progress of a disconnected peer, which may restart without it.
-    mutating func handleDisconnect(from peer: NodeID) {
+    mutating func linkDown(_ peer: NodeID) {
         reports[peer]?.copied = PartitionSet()
         reports[peer]?.caughtUp = PartitionSet()
         reports[peer]?.flags.subtract([.wantsToJoin, .isReceiving])

@@ -24,6 +24,13 @@ struct MovePulls {
 /// Receives the partitions that move to this node, and drops those that have moved away
 /// (design decision 0071).
 extension ReplicaRecovery {
+    var nextWake: Instant { min(nextRetry, moves.resumeAt) }
+
+    mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        if nextRetry <= context.now.instant { retry(&context, replica) }
+        if moves.resumeAt <= context.now.instant { advanceMoves(&context, &replica) }
+    }
+
     /// Returns the state of the transfers, for this node's `RebalanceReport`.
     func reportFlags(_ replica: borrowing LocalReplica) -> RebalanceReport.Flags {
         let flags: RebalanceReport.Flags = isReceiving ? .isReceiving : []

@@ -87,7 +87,7 @@ struct ReplicaRecovery {
     }
 
     /// Removes all queued and running pulls from `peer`.
-    mutating func removePeer(_ peer: NodeID) {
+    mutating func linkDown(_ peer: NodeID) {
         removePulls { $1 == peer }
         windows.remove(peer)
     }

@@ -35,7 +35,7 @@ struct TopologyRegister {
     }
 
     /// Abandons the round for the epoch that has just been decided, and clears the votes for it.
-    mutating func adoptTopology(_ context: inout NodeContext) {
+    mutating func adopt(_ context: inout NodeContext) {
         (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
         if context.votes != nil { context.votes = RegisterVotes() }
     }

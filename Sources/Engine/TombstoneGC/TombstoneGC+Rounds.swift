@@ -184,7 +184,7 @@ extension TombstoneGC {
     }
 
     /// Abandons the rounds of partitions whose owners have changed, and forgets former members.
-    mutating func adoptTopology(changing changed: PartitionSet, _ context: inout NodeContext) {
+    mutating func reroute(_ changed: PartitionSet, _ context: inout NodeContext) {
         for partition in changed.elements { abandon(partition, &context) }
         for node in unreachableSince.keys where context.topology?.member(node) == nil {
             unreachableSince[node] = nil

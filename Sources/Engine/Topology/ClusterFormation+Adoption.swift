@@ -138,6 +138,16 @@ extension ClusterFormation {
     /// Allows an immediate new topology request to the peer, after it has replied or disconnected.
     mutating func stopWaiting(for peer: NodeID) { lastPullAt[peer] = nil }
 
+    mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        if context.topology == nil {
+            pullNewerTopology(&context)
+        } else {
+            context.sendTopology(to: peer)
+        }
+    }
+
+    mutating func linkDown(_ peer: NodeID) { stopWaiting(for: peer) }
+
     /// Pulls the topology from a member that announces a newer epoch.
     mutating func onTopologyAnnouncement(
         _ announcement: TopologyAnnouncement, from peer: NodeID, _ context: inout NodeContext

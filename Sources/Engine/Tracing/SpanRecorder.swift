@@ -164,11 +164,11 @@ extension SpanRecorder {
 
 /// Termination of spans whose work does not complete.
 extension SpanRecorder {
-    func endRequests(of session: UInt64) {
+    func sessionClosed(_ session: UInt64) {
         for span in requests[session] ?? [] { span.end(.disconnected) }
     }
 
-    func endCalls(to peer: NodeID) {
+    func linkDown(_ peer: NodeID) {
         end(.disconnected) { if case .call(_, peer) = $0.role { true } else { false } }
     }
 

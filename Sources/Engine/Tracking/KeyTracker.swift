@@ -278,7 +278,7 @@ extension KeyTracker {
     }
 
     /// Registers the keys of the partitions whose owners have changed again.
-    mutating func adoptTopology(changing partitions: PartitionSet) {
+    mutating func reroute(_ partitions: PartitionSet) {
         owners.forget(partitions)
         reports.forgetCounts()
     }

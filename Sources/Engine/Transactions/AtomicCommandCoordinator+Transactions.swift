@@ -320,8 +320,8 @@ extension AtomicCommandCoordinator {
 
     /// Cancels the transactions of a disconnected client. Transactions that have started to write
     /// continue, but neither retry nor block again.
-    mutating func cancelTransactions(
-        of session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    mutating func sessionClosed(
+        _ session: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         for id in transactions.keys.sorted() {
             guard let run = transactions[id], run.request.session == session else { continue }

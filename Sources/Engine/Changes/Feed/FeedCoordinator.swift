@@ -74,7 +74,7 @@ struct FeedCoordinator {
         stream(id, of: session)?.expiresWhenIdle = false
     }
 
-    mutating func closeStreams(of session: UInt64, _ context: inout NodeContext) {
+    mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
         for case let stream? in slots where stream.session == session { close(stream, &context) }
     }
 
@@ -87,7 +87,7 @@ struct FeedCoordinator {
         return stream
     }
 
-    mutating func handleDisconnect(from peer: NodeID) {
+    mutating func linkDown(_ peer: NodeID) {
         for case let stream? in slots {
             stream.handleDisconnect(from: peer)
             schedule(stream)

@@ -4,7 +4,7 @@ import GrepvineStorage
 import GrepvineTransport
 
 /// The owner's side of the change feed: activates the journal, and serves subscriptions to it and
-/// inspections. A write only appends to the journal; all other work happens in `step`.
+/// inspections. A write only appends to the journal; all other work happens in `wake`.
 struct JournalService {
     /// The limits on all subscriptions, and on those of followed greps.
     static let maxSubscriptions = 4096
@@ -30,15 +30,15 @@ struct JournalService {
     /// When a step is due for other reasons than new entries.
     private var due = Instant.distantFuture
 
-    /// When `step` must next be called.
-    func nextStep(now: Instant) -> Instant {
+    /// When `wake` must next be called.
+    func nextWake(now: Instant) -> Instant {
         guard !subscriptions.isEmpty else { return .distantFuture }
         let next = journal?.entries.head == passedHead ? due : min(due, nextPass)
         return max(next, now)
     }
 
     /// Passes new entries to the subscriptions, and sends the batches that are due.
-    mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+    mutating func wake(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
         guard let journal, !subscriptions.isEmpty else { return }
         let (entries, now) = (journal.entries, context.now.instant)
         let hasWork = entries.head != passedHead || hasPendingPass(entries)
@@ -92,14 +92,14 @@ struct JournalService {
         }
         renewActivation(&context, &replica)
         followers.requestProgress()
-        step(&context, replica)
+        wake(&context, replica)
     }
 
     mutating func raiseFloor(of partition: Partition, _ context: borrowing NodeContext) {
         journal?.raiseFloor(of: partition, context)
     }
 
-    mutating func adoptTopology(
+    mutating func adopt(
         after old: Topology?, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) {
         journal?.adoptTopology(after: old, context, replica)
@@ -130,7 +130,7 @@ extension JournalService {
     }
 
     /// Sends the remaining time of the activation to a peer, if there is any.
-    func announce(to peer: NodeID, _ context: inout NodeContext) {
+    func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
         guard activeUntil > context.now.instant else { return }
         let message = JournalActivationMessage(remaining: activeUntil - context.now.instant)
         _ = context.send(message, 0, to: peer)
@@ -143,7 +143,7 @@ extension JournalService {
         activate(for: retention, &context, &replica)
         guard context.now.instant >= nextAnnouncement else { return }
         nextAnnouncement = context.now.instant + min(retention / 4, .seconds(10))
-        for peer in context.peers.all.map(\.id) { announce(to: peer, &context) }
+        for peer in context.peers.all.map(\.id) { linkUp(peer, &context) }
     }
 
     private mutating func deactivate(_ context: inout NodeContext, _ replica: inout LocalReplica) {
@@ -215,6 +215,10 @@ extension JournalService {
             followers.remove(subscription, &context)
             if followers.count == 0 { journal?.entries.prefilter = nil }
         }
+    }
+
+    mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+        close(where: { $0.id.peer == peer }, &context)
     }
 
     mutating func close(
