@@ -32,10 +32,22 @@ extension Node {
         if !isValid { context.metrics.invalidFrames += 1 }
     }
 
-    /// Counts and logs an invalid frame. The caller closes the connection.
-    package mutating func record(invalidFrame reason: String, from address: String) {
-        context.metrics.invalidFrames += 1
-        context.log(
-            .warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
+    /// Handles a frame within the span to which it belongs, if any: a new server span for a traced
+    /// request, and the span of the caller for a reply. Returns false if the body is malformed.
+    @inline(never)
+    private mutating func receiveTraced(
+        _ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope
+    ) -> Bool {
+        context.spans.now = context.now.instant
+        let server = context.beginServerSpan(kind, envelope)
+        guard let span = server ?? context.caller(ofReply: kind, body, envelope) else {
+            return IncomingMessage(kind, body, envelope).deliver(to: &self)
+        }
+        let outer = context.enter(span)
+        let isValid = IncomingMessage(kind, body, envelope).deliver(to: &self)
+        dispatchEvents()
+        context.enter(outer)
+        if let server, !server.isKept { server.end(isValid ? nil : .badRequest) }
+        return isValid
     }
 }

@@ -45,6 +45,34 @@ extension Node {
             header, body, after: served, output: &output, &context, &replica)
     }
 
+    /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
+    /// the message is malformed.
+    package mutating func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {
+        defer { dispatchEvents() }
+        return handoff.storeHint(fromClient: body, &context, replica)
+    }
+
+    /// Answers the reads that were waiting for promises that have now ended.
+    mutating func resumeDeferredReads() {
+        while let hash = replica.takeFreedKey() {
+            guard !replica.deferredReads.isEmpty else { continue }
+            let promised = replica.promises.ballot(of: hash)
+            let plainReads = replica.deferredReads.removePlainReads(of: hash, promised: promised)
+            for read in plainReads { answer(read) }
+            while let read = replica.takeReadyPrepare(of: hash) { answer(read) }
+        }
+    }
+
+    mutating func answer(_ read: DeferredRead) {
+        if read.sender == context.id {
+            reads.readLocalReplica(
+                wantsValue: read.wantsValue, for: read.request, mayWait: false, &context, &replica)
+        } else {
+            replica.answer(read, &context)
+        }
+        dispatchEvents()
+    }
+
     /// Subscribes a client, and collects keyspace notifications if the subscription needs them.
     package mutating func subscribe(
         _ client: UInt64, to kind: Subscriptions.Kind, _ name: [UInt8]
@@ -84,12 +112,6 @@ extension Node {
 
 // The write-ahead log and checkpoints.
 extension Node {
-    /// Whether `drainUnpersisted` has anything to write.
-    package var hasUnpersisted: Bool {
-        replica.store.hasUnpersisted || !replica.horizons.unpersisted.isEmpty
-            || replica.persistence.hasUnloggedEvictions(replica.store)
-    }
-
     /// Calls `body` with the bytes appended to the log since the last call.
     package mutating func drainLog(
         _ body: (_ serial: UInt64, _ offset: Int, _ bytes: UnsafeRawBufferPointer) -> Void
@@ -102,21 +124,9 @@ extension Node {
         replica.recordSync(upTo: position)
     }
 
-    /// Whether a checkpoint is worth writing: it would allow log files to be deleted, or the
-    /// checkpoint on disk is out of date.
-    package var wantsCheckpoint: Bool {
-        replica.store.hasFreed
-            || replica.persistence.wantsCheckpoint(isComplete: replica.isComplete(context))
-    }
-
     /// Compacts until a log file can be deleted, if at least `minDeadBytes` can be reclaimed.
     package mutating func compactForLogSpace(minDeadBytes: Int) {
         replica.compactForLogSpace(minDeadBytes: minDeadBytes)
-    }
-
-    /// Whether a checkpoint must be written at once.
-    package var needsCheckpoint: Bool {
-        replica.persistence.needsCheckpoint(isComplete: replica.isComplete(context))
     }
 
     /// Returns a checkpoint, and the segments whose files may be deleted once it is on disk.

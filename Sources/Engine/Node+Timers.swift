@@ -67,7 +67,10 @@ extension Node {
         handoff.tick(&context)
         dispatchEvents()
         replica.checkIsolation(context)
-        updateReplicaLag()
+        for (index, peer) in context.peers.all.map(\.id).enumerated() {
+            let (hint, awaits) = (handoff.targets[peer]?.oldest, antiEntropy.awaitsRepair(of: peer))
+            context.updateLag(ofPeer: index, oldestHint: hint, awaitsRepair: awaits)
+        }
         antiEntropy.reportLaggingOwners(&context)
         antiEntropy.catchUp(&context, &replica)
         writes.releaseSpareCapacity()
@@ -75,7 +78,7 @@ extension Node {
         atomicCommands.queues.releaseSpareCapacity()
         context.replies.order.releaseSpareCapacity()
         context.replies.budget.forgetSizes()
-        expireDeferredReads()
+        for read in replica.takeOverdueReads(context) { answer(read) }
         atomicCommands.resolveOverduePromises(&context, &replica)
         atomicCommands.scanForOrphanChunks(&context, &replica)
         replica.replyCache.expire(now: context.now.instant)

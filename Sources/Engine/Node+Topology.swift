@@ -25,12 +25,7 @@ extension Node {
     mutating func adopt(_ new: Topology) {
         guard !configuration.staysOut, formation.accepts(new, &context) else { return }
         let old = context.topology
-        let changed = PartitionSet(
-            Partition.all.filter { partition in
-                guard let old else { return false }
-                return new.changedAt(partition) > old.epoch
-                    || new.owners(of: partition) != old.owners(of: partition)
-            })
+        let changed = old.map(new.partitionsChanged) ?? PartitionSet()
         // The masters of the old topology publish the events that were collected under it.
         distributeChanges()
         pubSub.publishKeyEvents(&context, &replica)
@@ -47,7 +42,7 @@ extension Node {
             if old == nil || new.plan == nil { antiEntropy.linkUp(peer.id, &context) }
         }
         journalService.adopt(after: old, context, replica)
-        applySettings(of: new, after: old)
+        context.applySettings(of: new, after: old, &replica)
         recovery.adopt(new, after: old, changed: changed, &context, &replica)
         rebalancer.adopt(new, after: old, &context)
         reroute(changed)

@@ -105,16 +105,8 @@ package struct Node: ~Copyable {
         var generator = SeededGenerator(seed: seed)
         // The eviction policy decides how the persisted records are loaded.
         let applied = configuration.applying(state.topology?.settings)
-        var store = RecordStore(
-            configuration: StoreConfiguration(
-                memoryLimit: configuration.limits.maxMemory,
-                evicts: applied.limits.eviction == .s3fifo, spills: segmentLog != nil,
-                evictionHistorySize: configuration.limits.evictionHistorySize,
-                seed: generator.next()))
-        // Eviction affects the other owners, so it waits until their settings are known.
-        if state.topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !configuration.seeds.isEmpty {
-            store.setEvictionMode(.paused)
-        }
+        let store = applied.makeStore(
+            in: state.topology, spills: segmentLog != nil, seed: generator.next())
         let timeouts = configuration.timeouts
         formation = ClusterFormation(generator: SeededGenerator(seed: generator.next()))
         let previousBootDeadline = now.instant + timeouts.operation + timeouts.retry

@@ -114,7 +114,7 @@ public final class GrepvineTestCluster: Sendable {
             let (epoch, obstacle): (UInt64?, String?)
             do {
                 (epoch, obstacle) = try await server.inspect {
-                    ($0.topology?.epoch, $0.obstacle(toServingWith: names))
+                    ($0.topology?.epoch, obstacleToServing(of: $0, with: names))
                 }
             } catch let failure as Failure {
                 return "\(name): \(failure.message)"
@@ -126,16 +126,14 @@ public final class GrepvineTestCluster: Sendable {
     }
 }
 
-extension Node {
-    fileprivate func obstacle(toServingWith names: [String]) -> String? {
-        if let reason = notReadyReason { return reason }
-        guard let topology, topology.plan == nil else { return "partitions are moving" }
-        let serving = members().filter {
-            topology.member($0.id) != nil && $0.liveness == .alive && $0.recoveringPartitions == 0
-                && context.isReachable($0.id)
-        }
-        return names.first { !serving.map(\.name).contains($0) }.map { "\($0) is not serving yet" }
+private func obstacleToServing(of node: borrowing Node, with names: [String]) -> String? {
+    if let reason = node.notReadyReason { return reason }
+    guard let topology = node.topology, topology.plan == nil else { return "partitions are moving" }
+    let serving = node.members().filter {
+        node.context.isReachable($0.id) && topology.member($0.id) != nil && $0.liveness == .alive
+            && $0.recoveringPartitions == 0
     }
+    return names.first { !serving.map(\.name).contains($0) }.map { "\($0) is not serving yet" }
 }
 
 /// Starts a cluster in this process, waits until it is stable, runs `body`, and then stops all

@@ -11,7 +11,7 @@ struct ReplicaLagTests {
 
     /// Returns the lag of each peer of the first node, rounded to seconds.
     private func lag(_ cluster: ThreeNodeCluster) -> [String: Int] {
-        cluster.nodes[0].node.replicaLag.mapValues { Int(($0 / .seconds(1)).rounded()) }
+        cluster.nodes[0].node.context.replicaLag.mapValues { Int(($0 / .seconds(1)).rounded()) }
     }
 
     @Test(

@@ -163,4 +163,10 @@ extension NodeContext {
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
             clock: (timestamp ?? clock.latest).rawValue)
     }
+
+    /// Counts and logs an invalid frame. The caller closes the connection.
+    package mutating func record(invalidFrame reason: String, from address: String) {
+        metrics.invalidFrames += 1
+        log(.warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
+    }
 }

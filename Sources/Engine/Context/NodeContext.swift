@@ -10,13 +10,13 @@ package struct NodeContext: ~Copyable {
     /// The configuration in effect, in which the cluster settings have replaced `flags`.
     package internal(set) var configuration: NodeConfiguration
     let flags: NodeFlags
-    let id: NodeID
+    package let id: NodeID
     /// Identifies this boot of the node; increases with every start (rule S1).
     var bootEpoch: UInt64
 
     // Time.
     /// The time of the event that is being handled.
-    var now: MonotonicAndWallTime
+    package var now: MonotonicAndWallTime
     var clock: VersionClock
     /// The wall time that the members agree on.
     var time: ClusterTime

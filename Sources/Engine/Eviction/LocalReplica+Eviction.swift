@@ -64,3 +64,20 @@ extension NodeContext {
         _ = send(.evict, nextID(), notices, to: owner)
     }
 }
+
+extension NodeConfiguration {
+    /// Returns the empty store of a node that starts with this topology.
+    func makeStore(in topology: Topology?, spills: Bool, seed: UInt64) -> RecordStore {
+        var store = RecordStore(
+            configuration: StoreConfiguration(
+                memoryLimit: limits.maxMemory,
+                evicts: limits.eviction == .s3fifo, spills: spills,
+                evictionHistorySize: limits.evictionHistorySize,
+                seed: seed))
+        // Eviction affects the other owners, so it waits until their settings are known.
+        if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {
+            store.setEvictionMode(.paused)
+        }
+        return store
+    }
+}

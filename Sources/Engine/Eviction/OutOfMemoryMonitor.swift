@@ -38,11 +38,9 @@ struct OutOfMemoryMonitor {
 
     static let hint =
         "raise --max-memory, delete or expire keys, or run: grepvine config set eviction s3fifo"
-}
 
-extension Node {
     /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
-    package var problem: String? {
+    func problem(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica) -> String? {
         if let diskError = context.metrics.disk?.fullReason {
             return "cannot write to disk, so writes are rejected and only reads and removals are"
                 + " served: \(diskError)"
@@ -52,9 +50,10 @@ extension Node {
                 "the disk is nearly full (\(disk.free) bytes free); writes will be"
                 + " rejected when it is full"
         }
-        guard memoryMonitor.isFull else { return nil }
-        return "memory is full (\(store.usedBytes) of \(store.maxUsedBytes ?? 0) bytes for records"
+        guard isFull else { return nil }
+        let (used, capacity) = (replica.store.usedBytes, replica.store.maxUsedBytes ?? 0)
+        return "memory is full (\(used) of \(capacity) bytes for records"
             + " in use), so writes are rejected and only reads and removals are served;"
-            + " \(OutOfMemoryMonitor.hint)"
+            + " \(Self.hint)"
     }
 }

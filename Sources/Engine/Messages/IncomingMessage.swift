@@ -51,7 +51,8 @@ struct IncomingMessage {
         case .writeReply: try deliverWriteReply(to: &node)
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body) else { throw Malformed() }
-            node.receiveRead(of: key, prepare: nil, wantsValue: wantsValue, envelope)
+            node.replica.receiveRead(
+                of: key, prepare: nil, wantsValue: wantsValue, envelope, &node.context)
         case .readReply:
             node.reads.handleReadReply(
                 try decode(ReadReplyMessage.self).reply, of: request, from: sender, &node.context,
@@ -167,7 +168,8 @@ struct IncomingMessage {
                 &node.context, &node.replica)
         case .prepare:
             guard let (promise, key) = PaxosPrepareMessage.decode(body) else { throw Malformed() }
-            node.receiveRead(of: key, prepare: promise, wantsValue: promise.wantsValue, envelope)
+            node.replica.receiveRead(
+                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, &node.context)
         case .prepareRejected:
             _ = try decode(PrepareRejectedMessage.self)
             node.reads.fail(

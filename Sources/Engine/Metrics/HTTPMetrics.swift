@@ -56,24 +56,24 @@ private struct LogAllowance {
     }
 }
 
-extension Node {
+extension NodeContext {
     /// Counts an HTTP request and logs it, unless too many were logged in this second.
     package mutating func record(_ request: HTTPRequestRecord) {
-        context.metrics.http.responses[request.route ?? "none", default: [:]][
+        metrics.http.responses[request.route ?? "none", default: [:]][
             request.status, default: 0] += 1
         // A log shipper with a wrong URL or protocol reaches no route.
         let isUpload = request.method == "POST" || request.method == "PUT"
         if isUpload, request.status >= 400, request.status != 499,
             (request.route ?? "ingest") == "ingest"
         {
-            context.metrics.ingest.refusedRequests += 1
+            metrics.ingest.refusedRequests += 1
         }
         guard !request.isRoutine || (400..<500).contains(request.status) else { return }
         let instant = now.instant
         let suppressed =
             request.status < 400 || request.status == 404
-            ? context.metrics.http.loggedSuccesses.admit(now: instant)
-            : context.metrics.http.loggedFailures.admit(now: instant)
+            ? metrics.http.loggedSuccesses.admit(now: instant)
+            : metrics.http.loggedFailures.admit(now: instant)
         guard let suppressed else { return }
         let fields: KeyValuePairs<String, LogValue?> = [
             "id": .text(request.id), "method": request.method.map(LogValue.text),
@@ -86,7 +86,7 @@ extension Node {
         for case (let name, let value?) in fields {
             event.fields.append(.init(name: name, value: value))
         }
-        context.effects.append(.log(event.traced(by: request.span)))
+        effects.append(.log(event.traced(by: request.span)))
     }
 }
 

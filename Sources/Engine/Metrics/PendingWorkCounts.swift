@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// Counts of a node's in-flight work. All drop to zero when clients are idle and peers are
 /// responsive.
 package struct PendingWorkCounts: Hashable, Sendable {
@@ -32,26 +30,4 @@ package struct PendingWorkCounts: Hashable, Sendable {
     package var keyspaceQueries = 0
 
     package init() {}
-}
-
-extension Node {
-    package var pendingWork: PendingWorkCounts {
-        var work = PendingWorkCounts()
-        work.writes = writes.count
-        work.writeBytes = writes.generalPath.bytes + writes.fastPath.bytes
-        work.hints = handoff.count
-        work.reads = reads.count
-        work.atomicCommands =
-            atomicCommands.count + atomicCommands.forwarded.count + replica.promises.count
-        work.pulls = recovery.pendingCount + replica.moves.dropCount
-        work.exchanges = antiEntropy.inProgressCount
-        work.dirtyPartitions = antiEntropy.dirtyCount
-        work.tombstoneGCRounds = tombstoneGC.inProgressCount
-        work.grepStreams = greps.streams.count
-        work.changeStreams = feeds.count
-        work.journalSubscriptions = journalService.subscriptions.count
-        work.searches = greps.localSearches.count
-        work.keyspaceQueries = keyspaceQueries.pending.count + keyspaceQueries.statistics.count
-        return work
-    }
 }

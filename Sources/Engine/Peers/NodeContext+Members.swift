@@ -143,3 +143,23 @@ extension NodeContext {
         return true
     }
 }
+
+/// Replica lag: the age of the oldest write that this node knows a peer to have missed (design
+/// decision 0106).
+extension NodeContext {
+    /// Updates the time of a peer's oldest missed write. Hints carry their age. When they are
+    /// dropped in favour of anti-entropy, the time of the previous call remains until the repair is
+    /// done.
+    mutating func updateLag(ofPeer index: Int, oldestHint: Instant?, awaitsRepair: Bool) {
+        let known = peers.all[index].behindSince ?? now.instant
+        peers.all[index].behindSince = awaitsRepair ? min(known, oldestHint ?? known) : oldestHint
+    }
+
+    /// The lag of each peer by name. A member and its replacement can have the same name.
+    package var replicaLag: [String: Duration] {
+        let now = self.now.instant
+        return Dictionary(
+            peers.all.map { ($0.name, max(.zero, now - ($0.behindSince ?? now))) },
+            uniquingKeysWith: max)
+    }
+}

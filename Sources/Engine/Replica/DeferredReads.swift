@@ -128,61 +128,45 @@ extension LocalReplica {
         let reply = replicaRead(key, wantsValue: wantsValue, &context)
         _ = context.send(.readReply, request, reply.body, to: sender)
     }
-}
 
-extension Node {
     /// Handles another node's read or prepare.
     mutating func receiveRead(
         of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
-        _ envelope: MessageEnvelope
+        _ envelope: MessageEnvelope, _ context: inout NodeContext
     ) {
         let (request, sender) = (envelope.request, envelope.sender)
         guard
-            !replica.deferRead(
+            !deferRead(
                 of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
                 epoch: envelope.header.epoch, context)
         else { return }
-        replica.answerRead(
+        answerRead(
             of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
             epoch: envelope.header.epoch, &context)
     }
 
-    /// Answers the reads that were waiting for promises that have now ended.
-    mutating func resumeDeferredReads() {
-        while let hash = replica.takeFreedKey() {
-            guard !replica.deferredReads.isEmpty else { continue }
-            let promised = replica.promises.ballot(of: hash)
-            let plainReads = replica.deferredReads.removePlainReads(of: hash, promised: promised)
-            for read in plainReads { answer(read) }
-            while let read = replica.deferredReads.firstPrepare(of: hash),
-                let prepare = read.prepare, !replica.mustWait(prepare, hash)
-            {
-                replica.deferredReads.removePrepare(prepare.ballot, of: hash)
-                answer(read)
-            }
+    mutating func answer(_ read: DeferredRead, _ context: inout NodeContext) {
+        read.key.bytes.withUnsafeBytes {
+            answerRead(
+                of: $0, prepare: read.prepare, wantsValue: read.wantsValue, read.request,
+                from: read.sender, epoch: read.epoch, &context)
         }
     }
 
-    /// Answers the reads that have waited too long. This breaks deadlocks between transactions, and
+    /// Removes the key's first waiting prepare, if it need not wait any longer.
+    mutating func takeReadyPrepare(of hash: KeyHash) -> DeferredRead? {
+        guard let read = deferredReads.firstPrepare(of: hash), let prepare = read.prepare,
+            !mustWait(prepare, hash)
+        else { return nil }
+        deferredReads.removePrepare(prepare.ballot, of: hash)
+        return read
+    }
+
+    /// Removes the reads that have waited too long. This breaks deadlocks between transactions, and
     /// happens before the senders would suspect this node.
-    mutating func expireDeferredReads() {
-        guard !replica.deferredReads.isEmpty else { return }
+    mutating func takeOverdueReads(_ context: borrowing NodeContext) -> [DeferredRead] {
+        guard !deferredReads.isEmpty else { return [] }
         let maxWait = min(context.timeouts.retry / 4, .milliseconds(125))
-        let expired = replica.deferredReads.removeAll(before: context.now.instant - maxWait)
-        for read in expired { answer(read) }
-    }
-
-    private mutating func answer(_ read: DeferredRead) {
-        if read.sender == context.id {
-            reads.readLocalReplica(
-                wantsValue: read.wantsValue, for: read.request, mayWait: false, &context, &replica)
-        } else {
-            read.key.bytes.withUnsafeBytes {
-                replica.answerRead(
-                    of: $0, prepare: read.prepare, wantsValue: read.wantsValue, read.request,
-                    from: read.sender, epoch: read.epoch, &context)
-            }
-        }
-        dispatchEvents()
+        return deferredReads.removeAll(before: context.now.instant - maxWait)
     }
 }

@@ -174,22 +174,15 @@ extension NodeContext {
     package var clockForClients: HybridTimestamp { max(clock.latest, HybridTimestamp(now.wall)) }
 }
 
-extension Node {
+extension NodeContext {
     /// Answers a client's ping with this node's epoch, time and view of the members.
     package func appendPong(to output: inout IOBuffer) {
-        let suspects = context.topology?.members.map(\.id).filter {
-            $0 != context.id && context.gossip.member($0)?.liveness != .alive
+        let suspects = topology?.members.map(\.id).filter {
+            $0 != id && gossip.member($0)?.liveness != .alive
         }
         let header = FrameHeader(
-            kind: FrameKind.pong.rawValue, requestID: 0, epoch: context.epoch,
-            clock: context.clockForClients.rawValue)
+            kind: FrameKind.pong.rawValue, requestID: 0, epoch: epoch,
+            clock: clockForClients.rawValue)
         output.appendFrame(header, body: PongMessage(suspects: suspects ?? []).encoded())
-    }
-
-    /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if
-    /// the message is malformed.
-    package mutating func storeHint(fromClient body: UnsafeRawBufferPointer) -> Bool {
-        defer { dispatchEvents() }
-        return handoff.storeHint(fromClient: body, &context, replica)
     }
 }

@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 import GrepvineStorage
 
 /// Tombstone GC counters since the node started.
@@ -66,28 +66,6 @@ extension PrometheusRenderer {
             "tombstone_gc_lag_seconds",
             "Seconds that the oldest tombstone or expired value on this node has waited to be "
                 + "purged. More than twice --repair-purge means that purging is stuck.",
-            Int(node.purgeLag().wholeMilliseconds / 1000))
-    }
-}
-
-extension Node {
-    /// The longest time that any owned partition has been waiting for a purge of its tombstones.
-    func purgeLag() -> Duration {
-        var oldest = context.now.wall
-        for partition in context.topology?.partitions(ownedBy: context.id) ?? [] {
-            guard let earliest = replica.store.earliestPurge(in: partition) else { continue }
-            oldest = min(oldest, max(earliest, replica.horizons[partition].stable).wall)
-        }
-        return context.now.wall - oldest
-    }
-
-    /// The timestamp up to which this replica rejects writes to the partition (rule T2).
-    package func purgeHorizon(of partition: Partition) -> HybridTimestamp {
-        replica.horizons[partition].limit
-    }
-
-    /// The timestamp up to which all owners of the partition have agreed on its records (rule T4).
-    package func stablePoint(of partition: Partition) -> HybridTimestamp {
-        replica.horizons[partition].stable
+            Int(node.replica.purgeLag(node.context).wholeMilliseconds / 1000))
     }
 }

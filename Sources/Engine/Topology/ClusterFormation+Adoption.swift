@@ -180,3 +180,13 @@ extension ClusterFormation {
         context.gossip.update(metadata: metadata, now: context.now.instant)
     }
 }
+
+extension Topology {
+    /// Returns the partitions whose owners have changed since an earlier topology.
+    func partitionsChanged(since old: Topology) -> PartitionSet {
+        PartitionSet(
+            Partition.all.filter {
+                changedAt($0) > old.epoch || owners(of: $0) != old.owners(of: $0)
+            })
+    }
+}

@@ -196,7 +196,7 @@ package struct HTTPSession {
         }
         var record = HTTPRequestRecord(id: id, status: problem.status, address: origin.address)
         record.code = problem.code
-        node.record(record)
+        node.context.record(record)
         answered.addError(problem.code)
         isClosing = true
     }
@@ -213,7 +213,7 @@ package struct HTTPSession {
         record.span = call.span
         call.endSpan(problem: exchange.problem)
         record.isRoutine = HTTPRoute.monitoring.contains { $0.name == record.route }
-        node.record(record)
+        node.context.record(record)
         if !record.isRoutine { exchange.add(to: &answered) }
         if call.caller.isAuthenticated { caller = call.caller }
         (lastNumber, lastResponseTime, self.exchange) = (call.lastNumber, node.now.instant, nil)

@@ -100,7 +100,7 @@ extension RPCAuthorization {
             && (caller.fastPath.allowsSet(record.key.bytes)
                 || node.authorize(&caller, Operation(.set, keys: [(Array(record.key), .write)]))
                     == nil)
-        if isAllowed, node.trusts(record.clock) { return true }
+        if isAllowed, node.context.trusts(record.clock) { return true }
         let reply = WriteReplyMessage(.refused(isAllowed ? .clockSkew : .permissionDenied))
         output.appendFrame(Self.header(.writeReply, id, node), body: reply.encoded())
         return false

@@ -106,10 +106,10 @@ struct RPCAuthorization {
                 .permissionDenied,
                 "user \(caller.name) may not read any key with the prefix '\(Key(prefix))'")
         }
-        guard !node.trusts(timestamp) else { return nil }
+        guard !node.context.trusts(timestamp) else { return nil }
         return Failure(
             .badRequest,
-            "the client's clock is more than \(Node.clientClockTolerance) ahead of this"
+            "the client's clock is more than \(NodeContext.clientClockTolerance) ahead of this"
                 + " node's; nothing was written")
     }
 
@@ -161,7 +161,7 @@ extension ChangeQuery {
     }
 }
 
-extension Node {
+extension NodeContext {
     /// How far a restricted client may move this node's clock ahead of its time. It leaves half of
     /// the peers' tolerance (rule V3) for the differences between the nodes.
     static let clientClockTolerance = VersionClock.tolerance / 2
@@ -169,7 +169,7 @@ extension Node {
     /// Returns whether a restricted client's timestamp may advance the clock. The bound does not
     /// move with the clock, so repeated steps cannot add up and disturb the writes of others.
     func trusts(_ timestamp: HybridTimestamp) -> Bool {
-        timestamp <= context.clockForClients
+        timestamp <= clockForClients
             || timestamp.wall - now.wall <= Self.clientClockTolerance
     }
 }

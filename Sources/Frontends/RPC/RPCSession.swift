@@ -114,7 +114,7 @@ package struct RPCSession {
                 partialBytes = input.count
                 return
             case .invalid(let error):
-                node.record(invalidFrame: error.description, from: address)
+                node.context.record(invalidFrame: error.description, from: address)
                 state = .closing
                 return
             case .frame(let header, let body, let length):
@@ -189,7 +189,8 @@ package struct RPCSession {
     ) {
         guard !header.flags.contains(.compressed) else {
             guard state != .handshake else {
-                node.record(invalidFrame: "compressed frame before the handshake", from: address)
+                node.context.record(
+                    invalidFrame: "compressed frame before the handshake", from: address)
                 state = .closing
                 return
             }
@@ -198,7 +199,7 @@ package struct RPCSession {
         switch (state, FrameKind(rawValue: header.kind)) {
         case (.handshake, .hello): handleHello(header, body, node: &node, output: &output)
         case (.client, .request): handleRequest(header, body, node: &node, output: &output)
-        case (.client, .ping): node.appendPong(to: &output)
+        case (.client, .ping): node.context.appendPong(to: &output)
         case (.client, .write), (.client, .read), (.client, .writeBatch), (.client, .versionBatch),
             (.client, .readBatch), (.client, .missedWrite):
             if authorization.caller.isUnrestricted, allowedItems == nil {
@@ -213,7 +214,8 @@ package struct RPCSession {
             }
             node.handle(.frame(header, body: body, from: peer), at: node.now)
         default:
-            node.record(invalidFrame: "unexpected frame of kind \(header.kind)", from: address)
+            node.context.record(
+                invalidFrame: "unexpected frame of kind \(header.kind)", from: address)
             state = .closing
         }
     }
@@ -230,13 +232,13 @@ package struct RPCSession {
             case .filtered([]): return
             case .filtered(let items): allowedItems = items
             case .invalid:
-                node.record(invalidFrame: "invalid replica request", from: address)
+                node.context.record(invalidFrame: "invalid replica request", from: address)
                 state = .closing
                 return
             }
         }
         var header = header
-        if !node.trusts(HybridTimestamp(rawValue: header.clock)) { header.clock = 0 }
+        if !node.context.trusts(HybridTimestamp(rawValue: header.clock)) { header.clock = 0 }
         guard let items = allowedItems else {
             return handleReplicaRequest(header, body, node: &node, output: &output)
         }
@@ -250,7 +252,7 @@ package struct RPCSession {
     ) {
         guard header.kind != FrameKind.missedWrite.rawValue else {
             guard !node.storeHint(fromClient: body) else { return }
-            node.record(invalidFrame: "cannot decode missed-write report", from: address)
+            node.context.record(invalidFrame: "cannot decode missed-write report", from: address)
             state = .closing
             return
         }
@@ -263,7 +265,7 @@ package struct RPCSession {
         case .done: repliedItems = 0
         case .paused(let count): repliedItems = count
         case .invalid:
-            node.record(invalidFrame: "cannot decode replica request", from: address)
+            node.context.record(invalidFrame: "cannot decode replica request", from: address)
             state = .closing
         }
     }
@@ -295,7 +297,7 @@ package struct RPCSession {
                 handleFrame(header, decompressed, node: &node, output: &output)
             }
         } catch {
-            node.record(invalidFrame: error.description, from: address)
+            node.context.record(invalidFrame: error.description, from: address)
             state = .closing
         }
     }
@@ -305,7 +307,7 @@ package struct RPCSession {
         output: inout IOBuffer
     ) {
         guard let hello = try? HandshakeHello(decoding: body) else {
-            node.record(invalidFrame: "cannot decode handshake", from: address)
+            node.context.record(invalidFrame: "cannot decode handshake", from: address)
             state = .closing
             return
         }

@@ -203,7 +203,7 @@ enum InfoReport {
 
     /// Lists the databases that have keys. Those that `scope` covers only in part are left out.
     private static func keyspace(_ node: borrowing Node, _ scope: KeyScope?) -> String {
-        let partitions = Partition.all.filter { node.reportsKeys(in: $0) }
+        let partitions = Partition.all.filter { node.context.reportsKeys(in: $0, node.replica) }
         var databases = node.replica.store.databaseSizes(in: partitions)
         if let scope {
             databases = databases.filter { scope.covers(DatabaseSet(database: $0.key)) }
@@ -237,7 +237,7 @@ enum InfoReport {
     static func clusterInfo(_ node: borrowing Node) -> String {
         let view = RedisClusterView(node)
         let masters = Set(view.ranges.compactMap(\.master)).count
-        let served = Partition.all.count { node.isServed($0) } * Int(Partition.slots)
+        let served = Partition.all.count { node.context.isServed($0) } * Int(Partition.slots)
         let epoch = node.context.topology?.epoch ?? 0
         return lines([
             "cluster_enabled": "1", "cluster_state": served == Slot.count ? "ok" : "fail",
@@ -278,11 +278,11 @@ enum InfoReport {
     }
 }
 
-extension Node {
+extension NodeContext {
     /// Returns true if enough replicas of `partition` are reachable for the default read and write
     /// consistency levels.
     func isServed(_ partition: Partition) -> Bool {
-        context.canServe(partition, at: context.configuration.readConsistency)
-            && context.canServe(partition, at: context.configuration.writeConsistency)
+        canServe(partition, at: configuration.readConsistency)
+            && canServe(partition, at: configuration.writeConsistency)
     }
 }

@@ -65,7 +65,7 @@ extension RedisConnection {
     /// Replies to a GET from the local replica. Returns false if the read needs other replicas.
     private func get(_ parsed: ParsedCommand, node: inout Node, output: inout IOBuffer) -> Bool {
         let key = decoder[parsed.command, 1]
-        guard !node.redirects(parsed.partition) else { return false }
+        guard !node.context.redirects(parsed.partition, node.replica) else { return false }
         switch node.readLocally(key, parsed.partition, parsed.hash, level: state.readLevel) {
         case .needsCoordinator: return false
         case .absent: output.appendNull(state.version)
@@ -86,7 +86,7 @@ extension RedisConnection {
 
     /// Starts a GET that needs other replicas. Returns false if it must take the general path.
     private func begin(get parsed: ParsedCommand, node: inout Node) -> Bool {
-        guard queue.hasCapacity, !node.redirects(parsed.partition),
+        guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
             let size = beginRead(decoder[parsed.command, 1], parsed.hash, node: &node)
         else { return false }
         enqueue(parsed.command, Self.getNumber, .get, size: size, node: &node)
@@ -113,7 +113,7 @@ extension RedisConnection {
 
     /// Starts a SET that needs other replicas. Returns false if it must take the general path.
     private func begin(_ write: FastSet, _ parsed: ParsedCommand, node: inout Node) -> Bool {
-        guard queue.hasCapacity, !node.redirects(parsed.partition),
+        guard queue.hasCapacity, !node.context.redirects(parsed.partition, node.replica),
             node.begin(
                 setting: decoder[parsed.command, 1], parsed.hash, to: write.value,
                 expiry: write.expiry, level: state.writeLevel,

@@ -59,7 +59,7 @@ extension RedisConnection {
         let count = parsed.command.count
         guard caller.isUnrestricted, let write = Self.writeCommands[parsed.name],
             write.arity >= 0 ? count == write.arity : count >= -write.arity, queue.hasCapacity,
-            node.canAcceptRequests, !node.redirects(parsed.partition)
+            node.canAcceptRequests, !node.context.redirects(parsed.partition, node.replica)
         else { return false }
         let arguments = decoder.arguments(of: parsed.command)
         let id = RequestID(session: self.id, number: queue.nextNumber)

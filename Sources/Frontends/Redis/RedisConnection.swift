@@ -184,7 +184,8 @@ package final class RedisConnection {
                         position + 1 < batch.count
                         ? batch[position + 1].hash == parsed.hash : !parsedBatch.isExhausted
                 }
-                let isTraced = node.advanceSampleCountdown() && beginSpan(of: parsed, node: &node)
+                let isTraced =
+                    node.context.advanceSampleCountdown() && beginSpan(of: parsed, node: &node)
                 execute(parsed, node: &node, output: &output)
                 if isTraced { leaveSpan(node: &node) }
                 if pendingCommand != nil {

@@ -14,7 +14,7 @@ extension HTTPCall {
         // Several headers are as invalid as the list that a proxy could make of them.
         let headers = request.headers.filter { $0.name == "traceparent" }
         let parent = headers.count == 1 ? TraceParent(headers[0].value) : nil
-        guard parent?.isSampled ?? node.isSampleDue() else { return }
+        guard parent?.isSampled ?? node.context.isSampleDue() else { return }
         let method = request.isHead ? "HEAD" : route.method
         span = node.context.beginRequestSpan(
             "\(method) \(route.path)", remote: parent?.context, session: caller.session,

@@ -7,7 +7,7 @@ extension RPCSession {
     /// Returns whether a client's frame has a sampled context, or is selected by the node.
     @inline(__always)
     func isSampled(_ header: FrameHeader, node: inout Node) -> Bool {
-        header.trace.span != 0 || node.isSampleDue()
+        header.trace.span != 0 || node.context.isSampleDue()
     }
 
     /// Starts the span of a request. Returns nil if the request is not traced after all.

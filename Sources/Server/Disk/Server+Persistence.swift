@@ -63,7 +63,7 @@ extension Server {
                                 + " removals are still served"),
                     ]))
         }
-        guard node.hasUnpersisted else { return true }
+        guard node.replica.hasUnpersisted else { return true }
         do throws(DataDirectoryError) {
             try wal.write(&node)
             return true
@@ -129,13 +129,13 @@ extension Server {
     /// because that thread wakes the event loop when it finishes.
     var nextDiskWork: Instant {
         guard let wal = writeAheadLog, !isDiskBusy else { return .distantFuture }
-        if node.needsCheckpoint { return now.instant }
+        if node.replica.needsCheckpoint(node.context) { return now.instant }
         let sync = wal.policy == .batch && wal.hasUnsynced ? nextSync : .distantFuture
         return min(sync, nextRoutineCheckpoint(wal))
     }
 
     private func nextRoutineCheckpoint(_ wal: WriteAheadLog) -> Instant {
-        if node.wantsCheckpoint { return nextCheckpoint }
+        if node.replica.wantsCheckpoint(node.context) { return nextCheckpoint }
         return wal.policy == .off && wal.hasUnsynced
             ? nextCheckpoint + Self.writebackDelay : .distantFuture
     }
@@ -146,9 +146,10 @@ extension Server {
         if wal.isReserveLow { reclaimDiskSpace(wal) }
         guard !isDiskBusy, failure == nil else { return }
         wal.closeSealedFiles()
-        if node.needsCheckpoint || wal.hasTooManySealedFiles || wal.newFiles.isLong
+        if node.replica.needsCheckpoint(node.context) || wal.hasTooManySealedFiles
+            || wal.newFiles.isLong
             || nextRoutineCheckpoint(wal) <= now.instant
-            || (wal.isOutOfSpace && node.wantsCheckpoint)
+            || (wal.isOutOfSpace && node.replica.wantsCheckpoint(node.context))
         {
             writeCheckpoint(wal)
         } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now.instant {
@@ -163,7 +164,7 @@ extension Server {
         waitForDiskThread(wal)
         guard failure == nil, wal.isReserveLow else { return }
         node.compactForLogSpace(minDeadBytes: 512 << 10)
-        guard node.wantsCheckpoint else { return }
+        guard node.replica.wantsCheckpoint(node.context) else { return }
         wal.closeSealedFiles()
         writeCheckpoint(wal)
         waitForDiskThread(wal)

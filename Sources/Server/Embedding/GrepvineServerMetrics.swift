@@ -59,7 +59,7 @@ public struct GrepvineServerMetrics: Hashable, Sendable {
         operations = metrics.operations.series.map(GrepvineOperationMetrics.init)
         let counts = metrics.operations.errorCounts.filter { $0.count > 0 }
         errors = Dictionary(counts.map { ($0.code, Int(clamping: $0.count)) }, uniquingKeysWith: +)
-        replicaLag = node.replicaLag
+        replicaLag = node.context.replicaLag
     }
 }
 

@@ -25,7 +25,8 @@ extension Simulator {
                     let ballot = handovers[key]?.ballot
                 else { continue }
                 count("promise checked at the end of a move")
-                guard majority(of: owners, { $0.node.promisedBallot(for: key) }) == ballot else {
+                guard majority(of: owners, { $0.node.replica.promisedBallot(for: key) }) == ballot
+                else {
                     continue
                 }
                 violations.append(
@@ -36,7 +37,7 @@ extension Simulator {
                 if let version = majority(of: owners, { $0.node.store.find(key)?.version }) {
                     handover.versions = handover.versions.suffix(7) + [version]
                 }
-                handover.ballot = majority(of: owners) { $0.node.promisedBallot(for: key) }
+                handover.ballot = majority(of: owners) { $0.node.replica.promisedBallot(for: key) }
                 handover.epoch = new.epoch
                 handovers[key] = handover
             }
@@ -50,7 +51,7 @@ extension Simulator {
             guard let handover = handovers[key], handover.epoch == process.joinedAt[key],
                 new.establishedOwners(of: Partition(of: key)).contains(machine.id),
                 let version = handover.versions.first(where: {
-                    process.node.deniesHaving($0, of: key)
+                    process.node.replica.deniesHaving($0, of: key, process.node.context)
                 })
             else { continue }
             violations.append(

@@ -51,7 +51,7 @@ extension Simulator {
             let limit = process.node.store.evictionLimit(of: bytes, Partition(of: key))
             if let limit, limit >= version.clock { return true }
             return record == nil
-                && process.node.stablePoint(of: Partition(of: key)) >= version.clock
+                && process.node.replica.stablePoint(of: Partition(of: key)) >= version.clock
         }
     }
 

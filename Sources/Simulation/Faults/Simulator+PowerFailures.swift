@@ -64,7 +64,8 @@ extension Simulator {
     }
 
     private func stablePoint(of partition: Partition) -> HybridTimestamp? {
-        owners(of: partition).compactMap { $0.process?.node.stablePoint(of: partition) }.max()
+        owners(of: partition).compactMap { $0.process?.node.replica.stablePoint(of: partition) }
+            .max()
     }
 
     /// Runs until the first owner has purged the partition, or for two seconds.
@@ -76,7 +77,7 @@ extension Simulator {
     /// Checks that no owner has forgotten a round whose result another one has applied (rule T4).
     private func checkHorizons(of partition: Partition, reach stable: HybridTimestamp?) {
         for owner in owners(of: partition) {
-            guard let stable, let horizon = owner.process?.node.purgeHorizon(of: partition),
+            guard let stable, let horizon = owner.process?.node.replica.purgeHorizon(of: partition),
                 horizon < stable
             else { continue }
             violations.append("power failure: \(owner.name) has forgotten a completed purge round")

@@ -54,7 +54,7 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
 
     /// Writes appended records to the log, as the server does before it sends output.
     func write(_ node: inout Node) {
-        guard node.hasUnpersisted else { return }
+        guard node.replica.hasUnpersisted else { return }
         append(&node)
         if isSynced { sync() }
     }

@@ -35,7 +35,7 @@ extension Simulator {
     /// Writes the node's new records to its disk. Returns false if a failure stopped the node.
     private func persist(_ machine: SimulatedMachine, _ process: SimulatedProcess) -> Bool {
         guard let wal = machine.wal else { return true }
-        if wal.failsNextSync, areFaultsEnabled, process.node.hasUnpersisted,
+        if wal.failsNextSync, areFaultsEnabled, process.node.replica.hasUnpersisted,
             process.node.topology != nil
         {
             failSync(of: machine, process)
@@ -43,7 +43,9 @@ extension Simulator {
         }
         if machine.configuration.plantedBug != .repliesBeforePersist { wal.write(&process.node) }
         // A disk with a backlog of unsynced writes is slow to write a checkpoint.
-        if process.node.needsCheckpoint, !wal.defersSyncs || random.oneIn(8) {
+        if process.node.replica.needsCheckpoint(process.node.context),
+            !wal.defersSyncs || random.oneIn(8)
+        {
             writeCheckpoint(of: machine, leavesFiles: false)
         }
         guard !wal.defersSyncs else { return true }

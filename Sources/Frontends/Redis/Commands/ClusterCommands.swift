@@ -151,7 +151,9 @@ enum ClusterCommands {
         in slot: Slot, of database: Int, within scope: KeyScope?, limit: Int, _ node: borrowing Node
     ) -> [[UInt8]] {
         var keys: [[UInt8]] = []
-        guard limit > 0, node.reportsKeys(in: slot.partition) else { return keys }
+        guard limit > 0, node.context.reportsKeys(in: slot.partition, node.replica) else {
+            return keys
+        }
         let now = node.now.wall
         _ = node.replica.store.scan(in: slot.partition) { record in
             guard record.isLive(at: now), !record.contentType.isHidden,
@@ -225,20 +227,20 @@ extension NodeID {
     var redisID: String { description + "00000000" }
 }
 
-extension Node {
+extension NodeContext {
     /// Whether INFO and CLUSTER report a partition's keys as this node's. In cluster mode only the
     /// master does so, because clients add up the replies of all nodes.
-    func reportsKeys(in partition: Partition) -> Bool {
-        guard context.configuration.respMode == .cluster else {
-            return context.isEstablishedOwner(of: partition)
+    func reportsKeys(in partition: Partition, _ replica: borrowing LocalReplica) -> Bool {
+        guard configuration.respMode == .cluster else {
+            return isEstablishedOwner(of: partition)
         }
-        return context.master(of: partition, replica) == id
+        return master(of: partition, replica) == id
     }
 
     /// Returns true if requests for `partition` get a MOVED redirection.
     @inline(__always)
-    func redirects(_ partition: Partition) -> Bool {
-        context.configuration.respMode == .cluster
-            && context.redirectionTarget(for: partition, replica) != nil
+    func redirects(_ partition: Partition, _ replica: borrowing LocalReplica) -> Bool {
+        guard configuration.respMode == .cluster else { return false }
+        return redirectionTarget(for: partition, replica) != nil
     }
 }

@@ -2,55 +2,33 @@ import GrepvineDistCore
 import GrepvineTransport
 
 /// The spans of frames from peers.
-extension Node {
-    /// Handles a frame within the span to which it belongs, if any: a new server span for a traced
-    /// request, and the span of the caller for a reply. Returns false if the body is malformed.
-    @inline(never)
-    mutating func receiveTraced(
-        _ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope
-    ) -> Bool {
-        context.spans.now = context.now.instant
-        let server = beginServerSpan(kind, envelope)
-        guard let span = server ?? caller(ofReply: kind, body, envelope) else {
-            return IncomingMessage(kind, body, envelope).deliver(to: &self)
-        }
-        let outer = context.enter(span)
-        let isValid = IncomingMessage(kind, body, envelope).deliver(to: &self)
-        dispatchEvents()
-        context.enter(outer)
-        if let server, !server.isKept { server.end(isValid ? nil : .badRequest) }
-        return isValid
-    }
-
-    private func beginServerSpan(_ kind: PeerMessageKind, _ envelope: MessageEnvelope) -> OpenSpan?
-    {
+extension NodeContext {
+    func beginServerSpan(_ kind: PeerMessageKind, _ envelope: MessageEnvelope) -> OpenSpan? {
         guard let remote = envelope.header.trace.ifValid else { return nil }
         switch kind.traceRole {
         case .none, .reply: return nil
         case .request(_, let method), .notice(let method):
-            let span = context.spans.begin(method, .server, remote: remote)
+            let span = spans.begin(method, .server, remote: remote)
             span?.setMethod(method)
-            span?.set("grepvine.peer", context.name(of: envelope.sender))
+            span?.set("grepvine.peer", name(of: envelope.sender))
             return span
         }
     }
 
     /// Ends the client span that a frame answers, and returns its parent.
-    private func caller(
+    func caller(
         ofReply kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope
     ) -> OpenSpan? {
         guard case .reply(let family) = kind.traceRole else { return nil }
         // A batch without a context answers the requests of others.
         if kind.isBatchReply, envelope.header.trace.span == 0 || body.count < 8 { return nil }
         let id = CallID(family, kind.isBatchReply ? body.word(at: 0) : envelope.request)
-        guard let call = context.spans.call(id, to: envelope.sender) else { return nil }
+        guard let call = spans.call(id, to: envelope.sender) else { return nil }
         // A search has many replies, and the `GrepCoordinator` knows the last one.
         if family != .grep { call.end() }
         return call.parent
     }
-}
 
-extension NodeContext {
     /// Keeps the server span of the frame that is being handled open, and returns it. Returns nil
     /// if the frame is not traced, or if an earlier item of it has taken the span.
     func keepServerSpan() -> OpenSpan? {

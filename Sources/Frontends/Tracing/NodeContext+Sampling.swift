@@ -1,14 +1,14 @@
 import GrepvineEngine
 
-extension Node {
+extension NodeContext {
     /// Counts a request without a trace context, and returns whether it is sampled.
     @inline(__always)
-    mutating func isSampleDue() -> Bool { advanceSampleCountdown() && context.selectSample() }
+    mutating func isSampleDue() -> Bool { advanceSampleCountdown() && selectSample() }
 
     /// Counts a request without a trace context, and returns whether the countdown has ended.
     @inline(__always)
     mutating func advanceSampleCountdown() -> Bool {
-        context.sampler.countdown &-= 1
-        return context.sampler.countdown <= 0
+        sampler.countdown &-= 1
+        return sampler.countdown <= 0
     }
 }
