@@ -45,7 +45,7 @@ struct PurityTests {
 
     @Test("the check covers the node's logic but not its I/O layer")
     func coversTheNode() {
-        #expect(PurityCheck.covers("Sources/Engine/Node.swift"))
+        #expect(PurityCheck.covers("Sources/Engine/Node/Node.swift"))
         #expect(PurityCheck.covers("Sources/Frontends/RPC/RPCSession.swift"))
         #expect(!PurityCheck.covers("Sources/Server/GrepvineServer.swift"))
         #expect(!PurityCheck.covers("Sources/Transport/Frame.swift"))
