@@ -61,6 +61,8 @@ extension Node {
         journalService.linkDown(peer, &context)
         feeds.linkDown(peer)
         keyring.linkDown(peer, &context)
+        statusQueries.linkDown(peer, &context)
+        pubSub.linkDown(peer, &context)
         recovery.startPulls(&context, replica)
         context.spans.linkDown(peer)
     }

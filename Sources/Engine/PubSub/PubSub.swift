@@ -102,4 +102,14 @@ package struct PubSub {
     }
 
     mutating func sessionClosed(_ session: UInt64) { subscriptions.removeAll(of: session) }
+
+    /// Stops waiting for a disconnected peer, whose subscribers are then not counted.
+    mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+        for id in pendingPublishes.keys.sorted() {
+            onPublishReply(PublishReplyMessage(0), id, from: peer, &context)
+        }
+        for id in pendingQueries.keys.sorted() {
+            onSubscribersReply(SubscribersReplyMessage([:]), id, from: peer, &context)
+        }
+    }
 }

@@ -11,7 +11,7 @@ package struct StatusQueries {
     private static let timeout = Duration.seconds(2)
     private static let maxPending = 4096
 
-    private var pending: [UInt64: RequestID] = [:]
+    private var pending: [UInt64: (request: RequestID, member: NodeID)] = [:]
 
     mutating func ask(
         _ member: NodeID, for report: Report, _ request: RequestID, _ context: inout NodeContext
@@ -21,21 +21,31 @@ package struct StatusQueries {
         }
         let id = context.nextID()
         guard context.send(StatusQueryMessage(report: report), id, to: member) else {
-            let text = "\(context.configuration.name) has no connection to it"
-            return context.reply(.failure(Failure(.unavailable, text)), to: request)
+            return context.reply(Self.disconnected(context.configuration.name), to: request)
         }
-        pending[id] = request
+        pending[id] = (request, member)
         context.timers.add(.statusQuery(id), due: context.now.instant + Self.timeout)
+    }
+
+    mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+        for id in pending.keys.sorted() where pending[id]?.member == peer {
+            finish(id, Self.disconnected(context.configuration.name), &context)
+        }
+    }
+
+    private static func disconnected(_ node: String) -> Response {
+        .failure(Failure(.unavailable, "\(node) has no connection to it"))
     }
 
     mutating func onTimeout(_ id: UInt64, _ context: inout NodeContext) {
         finish(id, .failure(Failure(.timedOut, "no reply within \(Self.timeout)")), &context)
     }
 
-    fileprivate mutating func finish(
+    mutating func finish(
         _ id: UInt64, _ response: Response, _ context: inout NodeContext
     ) {
-        if let request = pending.removeValue(forKey: id) { context.reply(response, to: request) }
+        guard let query = pending.removeValue(forKey: id) else { return }
+        context.reply(response, to: query.request)
     }
 }
 
