@@ -2,4 +2,3 @@
 package typealias Client = GrepvineClient
 package typealias ClientConfiguration = GrepvineClientConfiguration
 package typealias Session = GrepvineSession
-package typealias TimeToLive = GrepvineTimeToLive

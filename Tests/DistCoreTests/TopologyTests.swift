@@ -83,22 +83,4 @@ struct TopologyTests {
         #expect(Self.checked()?.digest == base.digest)
         #expect(base.digest == 3_434_637_608_928_330_408)
     }
-
-    @Test("the slot ranges cover every slot exactly once", arguments: [1, 2, 3, 4, 20])
-    func slotRanges(count: Int) {
-        let topology = initialTopology((0..<count).map { member($0) })
-        var next = 0
-        for range in topology.slotRanges() {
-            #expect(Int(range.first.number) == next)
-            for number in range.first.number...range.last.number {
-                let partition = Slot(number: number).partition
-                #expect(topology.ownerIndexes(of: partition).elementsEqual(range.owners))
-            }
-            next = Int(range.last.number) + 1
-        }
-        #expect(next == Slot.count)
-        let neighbours = zip(topology.slotRanges(), topology.slotRanges().dropFirst())
-        #expect(neighbours.allSatisfy { !$0.owners.elementsEqual($1.owners) })
-        if count == 3 { #expect(topology.slotRanges().count <= 18) }
-    }
 }

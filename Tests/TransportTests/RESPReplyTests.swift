@@ -164,3 +164,13 @@ struct ReplyCase: Sendable, CustomTestStringConvertible {
         #expect(both { $0.appendVerbatim("x", $1) } == ["$1\r\nx\r\n", "=5\r\ntxt:x\r\n"])
     }
 }
+
+extension RESPReplyScanner {
+    /// Returns the size of the reply at the start of `bytes`, or nil if the reply is incomplete or
+    /// invalid.
+    fileprivate static func skipReply(_ bytes: UnsafeRawBufferPointer) -> Int? {
+        var scanner = RESPReplyScanner()
+        guard case .complete(let length) = scanner.scan(bytes) else { return nil }
+        return length
+    }
+}

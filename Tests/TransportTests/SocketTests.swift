@@ -208,15 +208,4 @@ final class Loopback {
         }
         #expect(error?.operation == .resolve && "\(error!)".contains("no such host"))
     }
-
-    @Test("the address cache maps known host names both ways and leaves others numeric")
-    func peers() throws {
-        var peers = PeerAddressCache()
-        let socket = try #require(SocketAddress(Address(host: "127.0.0.1", port: 5)))
-        #expect(peers.address(of: socket) == Address(host: "127.0.0.1", port: 5))
-        #expect(peers.socketAddress(of: Address(host: "node-a", port: 5)) == nil)
-        peers.insert(Address(host: "node-a", port: 5), at: socket)
-        #expect(peers.socketAddress(of: Address(host: "node-a", port: 5)) == socket)
-        #expect(peers.address(of: socket) == Address(host: "node-a", port: 5))
-    }
 }

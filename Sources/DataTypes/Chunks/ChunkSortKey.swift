@@ -29,8 +29,6 @@ extension ChunkSortKey {
 struct NameHashSortKey: ChunkSortKey {
     let number: UInt64
 
-    init(number: UInt64) { self.number = number }
-
     init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
 
     init(_ element: CollectionElement) { self.init(element.name) }

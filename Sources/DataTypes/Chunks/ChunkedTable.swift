@@ -51,8 +51,6 @@ struct ChunkedTable: Hashable, Sendable {
         return text
     }
 
-    var isEmpty: Bool { byName.chunks.isEmpty }
-
     var names: [[UInt8]] {
         byName.names + byScore.names
     }

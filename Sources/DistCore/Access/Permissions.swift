@@ -7,7 +7,6 @@ package final class Permissions: Sendable {
     package let settable: KeyScope
 
     package static let none = Permissions([Selector()])
-    package static let all = Permissions([.unrestricted])
 
     package init(_ selectors: [Selector]) {
         self.selectors = selectors

@@ -35,7 +35,6 @@ package struct PrefixRules: Sendable {
     }
 
     package var isEmpty: Bool { entries.isEmpty }
-    package var count: Int { entries.count }
 
     /// Returns the lifetime of a document that is written without one; nil for no limit.
     package func ttl(for key: some Collection<UInt8>) -> Duration? {

@@ -8,15 +8,6 @@ package struct NodeID: Hashable, Comparable, Sendable {
         self.low = low
     }
 
-    /// Parses the 32 hexadecimal digits that `description` prints; nil for anything else.
-    package init?(hex: some StringProtocol) {
-        guard hex.utf8.count == 32, hex.utf8.allSatisfy({ $0 != UInt8(ascii: "+") }),
-            let high = UInt64(hex.prefix(16), radix: 16),
-            let low = UInt64(hex.dropFirst(16), radix: 16)
-        else { return nil }
-        self.init(high: high, low: low)
-    }
-
     package static func < (left: NodeID, right: NodeID) -> Bool {
         (left.high, left.low) < (right.high, right.low)
     }

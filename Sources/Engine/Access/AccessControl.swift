@@ -30,11 +30,6 @@ package struct AccessControl {
     /// All users, sorted by name.
     package var users: [Account] { table.sorted.filter { !$0.isToken } }
 
-    /// Returns the current rights of a user or token; nil if it is unknown, disabled or expired.
-    package func permissions(of name: String, at time: WallTime) -> Permissions? {
-        table.active(name, at: time)?.permissions
-    }
-
     /// Loads the accounts of a topology that was just adopted.
     mutating func adopt(_ new: Topology, after old: Topology?, _ context: inout NodeContext) {
         guard new.settings.accounts != old?.settings.accounts ?? [:] else { return }

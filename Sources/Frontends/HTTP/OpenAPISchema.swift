@@ -8,7 +8,6 @@ struct OpenAPISchema: Sendable {
     static let any = OpenAPISchema()
     static let string = type("string")
     static let boolean = type("boolean")
-    static let number = type("number")
     static let integer = type("integer")
     static let null = type("null")
     /// A body of arbitrary bytes.

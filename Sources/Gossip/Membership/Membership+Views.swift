@@ -18,8 +18,6 @@ extension Membership {
 
     package var metadata: MemberMetadata { localMember.versionedMetadata.metadata }
 
-    package var cluster: String { envelope.cluster }
-
     /// Whether this node has left the cluster permanently.
     package var hasLeft: Bool { localMember.liveness == .left }
 

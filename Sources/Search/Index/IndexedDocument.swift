@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// An entry of an index's document table.
 package struct IndexedDocument: Sendable {
@@ -21,8 +21,6 @@ package struct DocumentAttributes: Sendable {
         let lines = (record.upperBound + 63) / 64 - record.lowerBound / 64
         bits = partition.number | UInt16(min(lines, Self.maxCacheLines)) << 10
     }
-
-    package var partition: Partition { Partition(number: bits & 1023) }
 
     /// The number of 64-byte cache lines that the record touches, at most 31.
     package var cacheLines: Int { Int(bits >> 10) & Self.maxCacheLines }

@@ -61,8 +61,6 @@ extension [UInt64] {
     /// Sets a bit, treating the array as a bit set.
     mutating func insert(_ bit: Int) { self[bit / 64] |= 1 << UInt64(bit % 64) }
 
-    func contains(bit: Int) -> Bool { self[bit / 64] >> UInt64(bit % 64) & 1 == 1 }
-
     func intersects(_ other: [UInt64]) -> Bool {
         unsafe withUnsafeBufferPointer { bits in
             unsafe other.withUnsafeBufferPointer { other in

@@ -427,9 +427,6 @@ extension HistoryChecker {
         }
     }
 
-    /// Number of keys covered by the linearizability check.
-    package var checkedKeyCount: Int { registers.values.count { $0 != nil } }
-
     /// Checks each key's history for linearizability. Call this after all operations have
     /// completed.
     package mutating func checkLinearizability() {

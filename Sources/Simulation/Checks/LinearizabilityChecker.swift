@@ -35,8 +35,6 @@ package struct LinearizabilityChecker {
 
     package init() {}
 
-    package var isEmpty: Bool { calls.isEmpty }
-
     /// Records the invocation of a call. `effect` is nil for a read, and the time is a counter of
     /// all invocations and completions.
     package mutating func begin(_ call: Int, _ effect: Effect?, at time: Int, after: Int?) {

@@ -155,8 +155,6 @@ package struct LeaseChecker {
         self.skew = skew
     }
 
-    package var count: Int { grants.count }
-
     /// The highest fencing token issued so far. Read it when requesting the lease and pass it to
     /// `acquired`.
     package var highestToken: UInt64 { highest }

@@ -6,8 +6,6 @@ struct Percentiles {
 
     init(_ samples: [Duration]) { sorted = samples.sorted() }
 
-    var count: Int { sorted.count }
-
     /// Returns the nearest-rank percentile for a quantile in (0, 1], or zero if there are no
     /// samples.
     subscript(quantile: Double) -> Duration {
@@ -17,10 +15,6 @@ struct Percentiles {
     }
 
     var max: Duration { sorted.last ?? .zero }
-
-    var mean: Duration {
-        sorted.isEmpty ? .zero : sorted.reduce(.zero, +) / sorted.count
-    }
 
     /// The p50, p99 and maximum, formatted as table cells.
     var cells: [String] { [self[0.5], self[0.99], max].map(\.cell) }

@@ -54,14 +54,6 @@ package struct RESPReplyScanner: Sendable {
         return .complete(length)
     }
 
-    /// Returns the size of the reply at the start of `bytes`, or nil if the reply is incomplete or
-    /// invalid.
-    package static func skipReply(_ bytes: UnsafeRawBufferPointer) -> Int? {
-        var scanner = RESPReplyScanner()
-        guard case .complete(let length) = scanner.scan(bytes) else { return nil }
-        return length
-    }
-
     /// Skips one scalar value, or the header of an aggregate. Returns nil if scanning can continue.
     private mutating func step(_ base: UnsafePointer<UInt8>, _ end: Int) -> Outcome? {
         guard offset < end else { return .needMore }

@@ -42,12 +42,6 @@ package final class BodyCompressor {
         output.commit(Self.sizePrefixLength + Int(stream.pointee.total_out))
         return UnsafeRawBufferPointer(output.readable)
     }
-
-    /// Frees the scratch buffer if an unusually large body has grown it beyond `retained` bytes.
-    package func shrink(keeping retained: Int = 1 << 20) {
-        output.removeAll()
-        output.shrink(keeping: retained)
-    }
 }
 
 /// An error in decompressing a frame body.

@@ -50,7 +50,4 @@ package enum Socket {
         _ = try checked(grepvine_local_address(descriptor, &cAddress), .bind)
         return SocketAddress(cAddress)
     }
-
-    /// Closes a descriptor that is not owned by a `Connection`.
-    package static func close(_ descriptor: Int32) { grepvine_close(descriptor) }
 }

@@ -11,7 +11,6 @@ enum BenchOperation: String, Sendable {
 /// A buffer of pre-encoded RESP commands for one pipeline; only the keys are overwritten between
 /// batches. Each value begins with its key, so that replies can be verified.
 final class BenchPipelineBuffer {
-    let operation: BenchOperation
     let capacity: Int
     private let size: Int
     private let keyOffset: Int
@@ -19,7 +18,6 @@ final class BenchPipelineBuffer {
     private let bytes: UnsafeMutableRawBufferPointer
 
     init(_ operation: BenchOperation, capacity: Int, valueSize: Int, prefix: String = "") {
-        self.operation = operation
         self.capacity = capacity
         let key = "$\(prefix.utf8.count + BenchKey.length)\r\n\(prefix)"
         let header =

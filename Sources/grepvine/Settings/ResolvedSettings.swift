@@ -148,8 +148,6 @@ extension ResolvedSettings {
 
     func integers(_ flag: String) -> [Int] { texts(flag).map { unwrap(flag, Int($0)) } }
 
-    func port(_ flag: String) -> UInt16 { unwrap(flag, UInt16(text(flag))) }
-
     func optionalByteCount(_ flag: String) -> Int? {
         optionalText(flag).map { unwrap(flag, ByteSizeFormat.parse($0)) }
     }

@@ -39,6 +39,4 @@ package struct FrameKind: RawRepresentable, Hashable, Sendable {
     /// A batch of keys whose values are requested. The reply carries the records.
     package static let readBatch = FrameKind(rawValue: 84)
     package static let readBatchReply = FrameKind(rawValue: 85)
-
-    package static let betweenNodes: ClosedRange<UInt8> = 32...95
 }
