@@ -8,12 +8,8 @@ enum ProcessResources {
         var status = stat()
         // Since Linux 6.2 the size of the directory is the count, which saves listing it.
         if stat(path, &status) == 0, status.st_size > 0 { return Int(status.st_size) }
-        guard let directory = opendir(path) else { return nil }
-        defer { closedir(directory) }
-        var entries = 0
-        while readdir(directory) != nil { entries += 1 }
-        // The listing includes ".", ".." and its own descriptor.
-        return entries - 3
+        // The listing includes its own descriptor.
+        return (try? DurableFile.names(in: path)).map { $0.count - 1 }
     }
 
     /// Returns the limit on open file descriptors, or nil if there is none.

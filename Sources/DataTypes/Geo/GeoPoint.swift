@@ -185,8 +185,6 @@ extension CommandReply {
 
     /// Returns a distance formatted with four decimal places.
     static func distance(_ distance: Double) -> CommandReply {
-        let parts = Int64((distance * 10_000).rounded())
-        let rest = String(parts % 10_000)
-        return .text("\(parts / 10_000)." + String(repeating: "0", count: 4 - rest.count) + rest)
+        .text(Int64((distance * 10_000).rounded()).fixedPoint(decimals: 4))
     }
 }

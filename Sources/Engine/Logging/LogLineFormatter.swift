@@ -78,11 +78,7 @@ extension LogValue {
         case .flag(let value): return value ? "true" : "false"
         case .duration(let duration):
             let micros = duration.wholeNanoseconds / 1000
-            let (whole, rest) = micros.magnitude.quotientAndRemainder(dividingBy: 1000)
-            let sign = micros < 0 ? "-" : ""
-            guard rest > 0 else { return "\(sign)\(whole)" }
-            let digits = String(rest)
-            return "\(sign)\(whole)." + String(repeating: "0", count: 3 - digits.count) + digits
+            return micros % 1000 == 0 ? "\(micros / 1000)" : micros.fixedPoint(decimals: 3)
         }
     }
 }

@@ -195,10 +195,8 @@ package final class CommandMonitoring {
     func monitorLine(
         _ arguments: RESPArguments, from session: RedisConnection, now: WallTime
     ) -> (text: [UInt8], clients: [UInt64]) {
-        let rest = String(now.milliseconds % 1000 * 1000)
-        var line = Array(
-            ("+\(now.milliseconds / 1000)." + String(repeating: "0", count: 6 - rest.count) + rest
-                + " [\(session.state.database) \(session.address)]").utf8)
+        let time = now.milliseconds.fixedPoint(decimals: 3) + "000"
+        var line = Array("+\(time) [\(session.state.database) \(session.address)]".utf8)
         for argument in arguments {
             line += [0x20, 0x22]
             for byte in argument.prefix(Self.maxArgumentLength) {

@@ -125,9 +125,8 @@ enum InfoReport {
             unit += 1
         }
         guard unit > 0 else { return "\(bytes)B" }
-        let hundredths = Int((size * 100).rounded())
-        let rest = hundredths % 100
-        return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)\(["K", "M", "G", "T"][unit - 1])"
+        let number = Int64((size * 100).rounded()).fixedPoint(decimals: 2)
+        return number + ["K", "M", "G", "T"][unit - 1]
     }
 
     /// Returns the counters of INFO's stats section since the node started. CONFIG RESETSTAT saves

@@ -31,13 +31,13 @@ struct KeyringFile {
     /// Encodes the file: magic bytes, SHA-256 of the body, and the keyring in its wire format.
     static func encode(_ content: KeyringMaterial) -> [UInt8] {
         let body = content.encoded
-        return magic + SHA256.digest(body) + body
+        return magic + SHA256.digest(of: body) + body
     }
 
     static func decode(_ bytes: [UInt8]) -> KeyringMaterial? {
         guard bytes.count > magic.count + 32, bytes.starts(with: magic) else { return nil }
         let body = bytes[(magic.count + 32)...]
-        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(Array(body)))
+        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(of: Array(body)))
         else { return nil }
         return KeyringMaterial(body)
     }

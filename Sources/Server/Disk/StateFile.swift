@@ -104,7 +104,7 @@ final class StateFile {
             body.write(raw: votes)
         }
         if let topology = state.topology { body.write(raw: Response.topology(topology).encoded()) }
-        return (hasVotes ? magicWithVotes : magic) + SHA256.digest(body.bytes) + body.bytes
+        return (hasVotes ? magicWithVotes : magic) + SHA256.digest(of: body.bytes) + body.bytes
     }
 
     static func decode(_ bytes: [UInt8]) -> PersistedNodeState? {
@@ -113,7 +113,7 @@ final class StateFile {
             return nil
         }
         let body = Array(bytes[(magic.count + 32)...])
-        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(body)) else {
+        guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(of: body)) else {
             return nil
         }
         var reader = ByteReader(body)
@@ -140,21 +140,11 @@ final class StateFile {
     }
 }
 
-/// SHA-256 from OpenSSL, used to derive node IDs and to checksum the state and keyring files.
-enum SHA256 {
-    static func digest(_ bytes: [UInt8]) -> [UInt8] {
-        var digest = [UInt8](repeating: 0, count: 32)
-        let code = bytes.withUnsafeBytes { grepvine_sha256($0.baseAddress, $0.count, &digest) }
-        precondition(code == 1, "SHA-256 is not available")
-        return digest
-    }
-}
-
 extension NodeID {
     /// Derives an ID from the cluster and node names, so that a node without persisted state has
     /// the same ID after every restart (rule S1).
     static func derived(cluster: String, name: String) -> NodeID {
-        let digest = SHA256.digest(Array(cluster.utf8) + [0] + Array(name.utf8))
+        let digest = SHA256.digest(of: Array(cluster.utf8) + [0] + Array(name.utf8))
         return NodeID(high: word(digest, 0), low: word(digest, 8))
     }
 

@@ -89,14 +89,8 @@ package struct CertificateDirectory: Sendable {
 
     /// Deletes the directory and the files in it.
     package func remove() {
-        guard let directory = opendir(path) else { return }
-        defer { closedir(directory) }
-        while let entry = readdir(directory) {
-            withUnsafeBytes(of: &entry.pointee.d_name) { name in
-                _ = unlinkat(
-                    dirfd(directory), name.assumingMemoryBound(to: CChar.self).baseAddress!, 0)
-            }
-        }
+        guard let names = try? DurableFile.names(in: path) else { return }
+        for name in names { unlink("\(path)/\(name)") }
         rmdir(path)
     }
 

@@ -22,24 +22,5 @@ struct Percentiles {
 
 extension Duration {
     /// The duration formatted as seconds with two decimals.
-    var cell: String {
-        let hundredths = (wholeMilliseconds + 5) / 10
-        let rest = hundredths % 100
-        return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)"
-    }
-}
-
-/// Formats rows as a text table. The first column is left-aligned and the others are right-aligned.
-enum TextTable {
-    static func text(_ rows: [[String]]) -> String {
-        let widths = (rows.first ?? []).indices.map { column in
-            rows.map { $0[column].count }.max() ?? 0
-        }
-        return rows.map { row in
-            row.indices.map { column in
-                let padding = String(repeating: " ", count: widths[column] - row[column].count)
-                return column == 0 ? row[column] + padding : padding + row[column]
-            }.joined(separator: "  ")
-        }.joined(separator: "\n") + "\n"
-    }
+    var cell: String { ((wholeMilliseconds + 5) / 10).fixedPoint(decimals: 2) }
 }

@@ -41,7 +41,6 @@ package struct TrafficExperiment {
     }
 
     private static func decimal(_ number: Double) -> String {
-        let tenths = Int((number * 10).rounded())
-        return "\(tenths / 10).\(tenths % 10)"
+        Int64((number * 10).rounded()).fixedPoint(decimals: 1)
     }
 }

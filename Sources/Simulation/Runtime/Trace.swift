@@ -44,9 +44,6 @@ struct Trace {
     /// Appends a timestamped line. `text` is evaluated only if lines are kept.
     mutating func log(_ time: Int64, _ text: () -> String) {
         guard keepsLines else { return }
-        let micros = time / 1000
-        let fraction = String(micros % 1_000_000)
-        let zeroes = String(repeating: "0", count: 6 - fraction.count)
-        lines.append("\(micros / 1_000_000).\(zeroes)\(fraction) \(text())")
+        lines.append("\((time / 1000).fixedPoint(decimals: 6)) \(text())")
     }
 }

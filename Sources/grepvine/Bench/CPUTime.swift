@@ -6,17 +6,9 @@ enum CPUTime {
     /// no entry for it.
     static func used(by process: Int) -> Int64? {
         let folder = "/proc/\(process)/task"
-        guard let directory = opendir(folder) else { return nil }
-        defer { closedir(directory) }
-        var total: Int64 = 0
-        while let entry = readdir(directory) {
-            let name = withUnsafePointer(to: &entry.pointee.d_name) {
-                $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            guard name.first?.isNumber == true else { continue }
-            total += threadTime("\(folder)/\(name)/schedstat") ?? 0
-        }
-        return total
+        guard let threads = try? FileReader.names(in: Array(folder.utf8)) else { return nil }
+        return threads.map { String(decoding: $0, as: UTF8.self) }
+            .compactMap { threadTime("\(folder)/\($0)/schedstat") }.reduce(0, +)
     }
 
     /// The CPU time of the calling thread, in nanoseconds.

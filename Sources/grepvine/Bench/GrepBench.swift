@@ -72,7 +72,7 @@ struct GrepBench {
 
     private func measure(_ query: GrepQuery, _ client: Client) async throws -> QueryMeasurements {
         var result = QueryMeasurements()
-        let end = CurrentProcess.monotonicNanoseconds + maxDuration.nanoseconds
+        let end = CurrentProcess.monotonicNanoseconds + maxDuration.wholeNanoseconds
         var runs = 0
         while runs < Self.minRuns
             || runs < Self.maxRuns && CurrentProcess.monotonicNanoseconds < end
@@ -98,12 +98,5 @@ struct GrepBench {
 
     private static func micros(_ nanoseconds: Int64) -> String {
         BenchReport.grouped(Int(nanoseconds / 1000))
-    }
-}
-
-extension Duration {
-    fileprivate var nanoseconds: Int64 {
-        let (seconds, attoseconds) = components
-        return seconds * 1_000_000_000 + attoseconds / 1_000_000_000
     }
 }

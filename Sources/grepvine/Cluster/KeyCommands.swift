@@ -174,8 +174,6 @@ enum EntryFormatter {
 
     /// Formats a duration in seconds with exactly three decimals, the precision of expiry times.
     static func seconds(_ time: Duration) -> String {
-        let (seconds, rest) = time.wholeMilliseconds.quotientAndRemainder(dividingBy: 1000)
-        let digits = String(rest)
-        return "\(seconds)." + String(repeating: "0", count: 3 - digits.count) + digits
+        time.wholeMilliseconds.fixedPoint(decimals: 3)
     }
 }

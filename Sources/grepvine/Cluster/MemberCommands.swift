@@ -70,9 +70,7 @@ enum MemberFormatter {
 
     /// Formats a duration in milliseconds with two decimals: `0.35ms`.
     private static func milliseconds(_ time: Duration) -> String {
-        let hundredths = time.wholeNanoseconds / 10_000
-        let rest = hundredths % 100
-        return "\(hundredths / 100).\(rest < 10 ? "0" : "")\(rest)ms"
+        (time.wholeNanoseconds / 10_000).fixedPoint(decimals: 2) + "ms"
     }
 
     private static func port(_ number: UInt16) -> String { number == 0 ? "-" : "\(number)" }

@@ -12,13 +12,6 @@ enum CurrentProcess {
         }
     }
 
-    /// Wall-clock time in milliseconds since the Unix epoch.
-    static var wallMilliseconds: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
-    }
-
     /// Monotonic time in nanoseconds since an arbitrary origin.
     static var monotonicNanoseconds: Int64 {
         var time = timespec()

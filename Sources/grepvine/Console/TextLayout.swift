@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Lays out sentences and tables within a line width, without leaving anything out.
 struct TextLayout {
     /// The width of a standard terminal.

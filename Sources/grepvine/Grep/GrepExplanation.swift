@@ -60,7 +60,6 @@ struct GrepExplanation {
     }
 
     private static func milliseconds(_ nanoseconds: Int64) -> String {
-        let hundredths = nanoseconds / 10_000
-        return "\(hundredths / 100).\(hundredths % 100 < 10 ? "0" : "")\(hundredths % 100)"
+        (nanoseconds / 10_000).fixedPoint(decimals: 2)
     }
 }

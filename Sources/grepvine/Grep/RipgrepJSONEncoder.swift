@@ -109,8 +109,6 @@ struct RipgrepJSONEncoder {
 
     /// Formats `time` in seconds with six decimals.
     static func seconds(_ time: Duration) -> String {
-        let micros = max(0, time.wholeNanoseconds) / 1000
-        let digits = String(micros % 1_000_000)
-        return "\(micros / 1_000_000)." + String(repeating: "0", count: 6 - digits.count) + digits
+        (max(0, time.wholeNanoseconds) / 1000).fixedPoint(decimals: 6)
     }
 }

@@ -100,7 +100,7 @@ private struct Importer {
 
     /// Returns the current time and random bytes, so that the keys of later streams sort later.
     private static func newStem() -> [UInt8] {
-        let time = CurrentProcess.wallMilliseconds
+        let time = SystemClock.wall().milliseconds
         return (0..<6).reversed().map { UInt8(truncatingIfNeeded: time >> Int64($0 * 8)) }
             + (6..<stemLength).map { _ in UInt8.random(in: 0...255) }
     }

@@ -1,6 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineSearch
+import GrepvineTransport
 
 /// Implements `grep --files`: searches local files one at a time, with the same matcher and output
 /// format as a cluster grep.
@@ -28,7 +29,7 @@ struct FileGrep {
         var query = request.query
         query.filter.globs = []
         query.filter.notBefore = query.filter.newerThan.map {
-            WallTime(milliseconds: CurrentProcess.wallMilliseconds - $0.wholeMilliseconds)
+            WallTime(milliseconds: SystemClock.wall().milliseconds - $0.wholeMilliseconds)
         }
         selector = DocumentSelector(query)
         discoveredFileMatcher = try LineMatcher(query)

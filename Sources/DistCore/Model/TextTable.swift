@@ -1,13 +1,13 @@
 /// Formats rows as aligned text columns separated by two spaces.
-enum TextTable {
+package enum TextTable {
     /// Returns the table with the first `leftAligned` columns aligned left and the others aligned
     /// right.
-    static func text(_ rows: [[String]], leftAligned: Int) -> String {
+    package static func text(_ rows: [[String]], leftAligned: Int = 1) -> String {
         lines(rows, leftAligned: leftAligned).joined()
     }
 
     /// Returns one line for each row, with its line feed.
-    static func lines(_ rows: [[String]], leftAligned: Int) -> [String] {
+    package static func lines(_ rows: [[String]], leftAligned: Int) -> [String] {
         let widths = widths(rows)
         return rows.map { row in
             var line = ""
@@ -22,7 +22,7 @@ enum TextTable {
     }
 
     /// Returns the number of characters in the longest cell of each column.
-    static func widths(_ rows: [[String]]) -> [Int] {
+    package static func widths(_ rows: [[String]]) -> [Int] {
         (0..<(rows.map(\.count).max() ?? 0)).map { column in
             rows.map { column < $0.count ? $0[column].count : 0 }.max() ?? 0
         }
