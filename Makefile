@@ -36,7 +36,7 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz \
-	check demo dist dist-test deploy-test kubernetes-test docs upgrade-test bench bench-client \
+	check demo dist system-test dist-test deploy-test kubernetes-test docs upgrade-test bench bench-client \
 	bench-library bench-memory corpus bench-observability dashboard monitoring-test bench-grep \
 	bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
 	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
@@ -116,6 +116,23 @@ fuzz: deps ## fuzz the decoders with libFuzzer and AddressSanitizer (10 min for 
 	GREPVINE_FUZZER=1 $(SWIFT) build $(FUZZ_FLAGS) --product grepvine-fuzz
 	FUZZ_SECONDS=$(FUZZ_SECONDS) FUZZ_JOBS=$(FUZZ_JOBS) \
 		Scripts/fuzz.sh .build/fuzz/debug/grepvine-fuzz .build/fuzz/runs $(FUZZ_TARGETS)
+
+SYSTEM_VENV = .build/system/venv
+$(SYSTEM_VENV)/installed: Tests/System/requirements/base.txt Tests/System/requirements/pytest.txt
+	@python3 -c 'import ensurepip' 2>/dev/null || Scripts/install-packages.sh python3-venv
+	@python3 -m venv --clear $(SYSTEM_VENV)
+	$(SYSTEM_VENV)/bin/pip install --quiet --disable-pip-version-check --no-compile -r $<
+	@touch $@
+
+# MARK is unmarked, all, or an expression of markers such as 'slow and not root'. The unmarked tests
+# mostly wait, so they run in parallel.
+MARK ?= $(if $(ONLY),all,unmarked)
+SELECT_unmarked = -m 'not (root or browser or slow)' --numprocesses 4 --dist loadfile --timeout 600
+SELECT_all = -m ''
+system-test: release $(SYSTEM_VENV)/installed ## test real clusters with real clients; ONLY=mcp, MARK=slow
+	@GREPVINE_BINARY="$(RELEASED)/grepvine" $(SYSTEM_VENV)/bin/python -m pytest --quiet \
+		$(or $(SELECT_$(MARK)),-m '$(MARK)') $(PYTEST_FLAGS) \
+		$(or $(ONLY:%=Tests/System/test_%.py),Tests/System)
 
 upgrade-test: release ## upgrade a cluster from the previous release under load; OLD=path skips its build
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \

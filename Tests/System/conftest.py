@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from harness import ROOT, Cluster, ProcessGroup, require
+from harness import BINARY, Cluster, ProcessGroup, installing, require
 
 # Like Ctrl-C, SIGTERM lets the fixtures stop their processes.
 signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -16,7 +16,21 @@ def pytest_runtest_setup(item):
     if item.get_closest_marker("root") and os.geteuid() != 0:
         pytest.fail("this test must run as root", pytrace=False)
     for marker in item.iter_markers("debian"):
-        require(ROOT / "Scripts/install-packages.sh", *marker.args, timeout=1800)
+        installing.debian(*marker.args)
+    for marker in item.iter_markers("pypi"):
+        installing.pypi(*marker.args)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item, call):
+    """Adds the ends of the logs that were written during a failed test to its report."""
+    report = yield
+    if report.failed and (factory := item.funcargs.get("tmp_path_factory")):
+        for path in sorted({path.resolve() for path in factory.getbasetemp().glob("*/*.log")}):
+            if path.stat().st_mtime >= call.start:
+                lines = path.read_text(errors="replace").splitlines()[-5:]
+                report.sections.append((str(path), "\n".join(line[:300] for line in lines)))
+    return report
 
 
 @pytest.fixture(autouse=True)
@@ -38,3 +52,10 @@ def spawn(tmp_path):
     """Returns `ProcessGroup.spawn`, for processes that last until the test ends."""
     with ProcessGroup(tmp_path) as group:
         yield group.spawn
+
+
+@pytest.fixture
+def certs(tmp_path):
+    """The directory `certs`, with the certificates and keys of a secure cluster."""
+    require(BINARY, "certs", "create", tmp_path / "certs")
+    return tmp_path / "certs"

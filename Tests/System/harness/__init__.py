@@ -10,5 +10,6 @@ The harness uses only the standard library. GREPVINE_BINARY names the binary.
 """
 
 from .cluster import BINARY, ROOT, Cluster, Node
-from .processes import HOST, Failure, Process, ProcessGroup, free_port, require, run, wait_until
+from .processes import (
+    HOST, TIMEOUT, Failure, Process, ProcessGroup, free_port, repeating, require, run, wait_until)
 from .resp import Connection, ReplyError, call, encode

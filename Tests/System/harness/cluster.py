@@ -47,6 +47,9 @@ class Node(Process):
     def require(self, *arguments, **options):
         return require(*self.cli(*arguments), **options)
 
+    def create_token(self, role, *flags):
+        return self.require("token", "create", "--role", role, *flags).strip()
+
     def connect_http(self, core=0):
         port = self.http + core
         if self.tls:

@@ -1,5 +1,6 @@
 """Commands, background processes, ports and deadlines."""
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -10,6 +11,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 
 HOST = "127.0.0.1"
@@ -29,6 +31,25 @@ def wait_until(what, condition, timeout=TIMEOUT, pause=0.1):
             raise Failure(f"timed out after {timeout} s waiting until {what}")
         time.sleep(pause)
     return value
+
+
+@contextlib.contextmanager
+def repeating(action, pause=0):
+    """Calls `action` in a thread until the block ends, and then raises its exception, if any."""
+    stopping = threading.Event()
+
+    def repeat():
+        action()
+        while not stopping.wait(pause):
+            action()
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        outcome = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            stopping.set()
+            outcome.result()
 
 
 def run(*command, timeout=TIMEOUT, input="", **options):
