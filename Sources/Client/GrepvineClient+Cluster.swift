@@ -16,7 +16,7 @@ extension Client {
     package func change(
         topology change: TopologyChange, at address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> Topology {
-        try await sendVersion8(.topologyChange(change), at: address, timeout: timeout)
+        try await send(.topologyChange(change), at: address, timeout: timeout)
     }
 
     /// Returns a node's view of the members and the rebalance in progress. With a change, returns
@@ -24,34 +24,19 @@ extension Client {
     package func topologyReport(
         after change: TopologyChange? = nil, of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> TopologyReport {
-        try await sendVersion8(.topologyReport(after: change), at: address, timeout: timeout)
+        try await send(.topologyReport(after: change), at: address, timeout: timeout)
     }
 
     /// Returns the reasons why the named members must not be stopped now; none if it is safe.
     package func reasonsNotToStop(
         _ names: [String], of address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> [String] {
-        try await sendVersion8(.stopCheck(names), at: address, timeout: timeout)
+        try await send(.stopCheck(names), at: address, timeout: timeout)
     }
 
     /// Lists or changes the cluster's users and tokens through any node.
     package func access(_ request: AccessRequest) async throws(Failure) -> AccessReport {
-        try await sendVersion8(.access(request), at: nil, timeout: nil)
-    }
-
-    /// Sends a request that a node of protocol version 7 cannot decode.
-    func sendVersion8<Output>(
-        _ request: TypedRequest<Output>, at address: Address?, timeout: Duration?
-    ) async throws(Failure) -> Output {
-        do {
-            return try await send(request, at: address, timeout: timeout)
-        } catch {
-            guard error.isUnknownRequest else { throw error }
-            throw Failure(
-                .notEnabled,
-                "the node runs an older release, which does not know this request; upgrade it or"
-                    + " ask another node; nothing was changed")
-        }
+        try await send(.access(request), at: nil, timeout: nil)
     }
 
     /// Returns the cluster's members as one node sees them. Membership spreads by gossip, so nodes
@@ -88,7 +73,7 @@ extension Client {
         of prefix: [UInt8], timeout: Duration? = nil
     ) async throws(Failure) -> PrefixStatistics {
         try Key.checkPrefix(prefix)
-        return try await sendVersion8(.statistics(of: prefix), at: nil, timeout: timeout)
+        return try await send(.statistics(of: prefix), at: nil, timeout: timeout)
     }
 
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,

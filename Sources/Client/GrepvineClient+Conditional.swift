@@ -124,14 +124,7 @@ extension Client {
         _ command: AtomicCommand, to key: Key, over entry: Entry?, _ timeout: Duration?
     ) async throws -> Version? {
         let condition = entry.map { GrepvineCondition.version($0.version) } ?? .absent
-        do {
-            return try await write(command, to: key, if: condition.exact, timeout)
-        } catch let failure as Failure where failure.code == .notEnabled {
-            // Protocol version 7 has only the conditions of WATCH. The version in its reply may
-            // belong to a later command of the same Paxos round.
-            return try await write(
-                command, to: key, if: entry.map { .hasVersion($0.version) } ?? .isAbsent, timeout)
-        }
+        return try await write(command, to: key, if: condition.exact, timeout)
     }
 
     /// Runs `command` if the condition holds. Returns the version that it left, or else nil.
@@ -139,18 +132,11 @@ extension Client {
         _ command: AtomicCommand, to key: Key, if condition: AtomicCommand.Condition,
         _ timeout: Duration?
     ) async throws -> Version? {
-        do {
-            let (reply, version) = try await execute(
-                AtomicCommand(batching: [command], if: condition), on: key, timeout)
-            if reply == .null { return nil }
-            try reply.lastOfBatch()
-            return version
-        } catch let failure as Failure where failure.message == "ERR syntax error" {
-            throw Failure(
-                .notEnabled,
-                "the key's owner runs an older release, which does not know this conditional write;"
-                    + " upgrade all members; nothing was written")
-        }
+        let (reply, version) = try await execute(
+            AtomicCommand(batching: [command], if: condition), on: key, timeout)
+        if reply == .null { return nil }
+        try reply.lastOfBatch()
+        return version
     }
 }
 

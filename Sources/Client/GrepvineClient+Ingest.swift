@@ -7,6 +7,6 @@ extension Client {
     package func ingest(
         _ batch: IngestBatch, at address: Address? = nil, timeout: Duration? = nil
     ) async throws(Failure) -> IngestResult {
-        try await sendVersion8(.ingest(batch), at: address, timeout: timeout)
+        try await send(.ingest(batch), at: address, timeout: timeout)
     }
 }

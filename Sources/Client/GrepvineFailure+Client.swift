@@ -51,9 +51,6 @@ extension Failure {
         do { return try await calls() } catch { throw Failure(callError: error) }
     }
 
-    /// Whether a node could not decode the request, as when it runs an older release.
-    var isUnknownRequest: Bool { code == .badRequest && message.hasPrefix("cannot decode") }
-
     static let taskCancelled = Failure(.cancelled, "the task was cancelled")
     static let neverStarted = Failure(
         .notRunning, "the client is not running; call start() or run(), or use withClient")

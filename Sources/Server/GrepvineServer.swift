@@ -188,7 +188,7 @@ public final class GrepvineServer: @unchecked Sendable {
         indexThread = try IndexThread(reports: indexReports)
         prefaultThread = try PrefaultThread()
         stateFile = try configuration.dataDirectory.map {
-            try StateFile(directory: $0, fsync: configuration.fsync)
+            try StateFile(directory: $0)
         }
         keyringFile = configuration.dataDirectory.map {
             KeyringFile(directory: $0, fsync: configuration.fsync)

@@ -9,15 +9,10 @@ struct ChunkDirectory {
     /// The collections whose root (the record that lists the chunks) and stored chunks may have
     /// ceased to match since the last `takeChangedCollections`.
     var changed: [Key] = []
-    /// The keys of chunks that were loaded from a data directory written before chunks had internal
-    /// keys.
-    var legacy: [Key] = []
 
     mutating func insert(_ key: [UInt8]) {
         count += 1
-        guard let (collection, name) = InternalKey.parseChunk(key) else {
-            return legacy.append(Key(key))
-        }
+        guard let (collection, name) = InternalKey.parseChunk(key) else { return }
         names[collection, default: []].insert(name)
     }
 
@@ -67,32 +62,6 @@ extension RecordStore {
             chunkDirectory.changed.removeLast()
         } else if hasEvicted {
             chunkDirectory.changed.append(Key(Array(key)))
-        }
-    }
-
-    /// Moves the chunks of an older data directory from their keys `collection#name` to internal
-    /// keys. Every owner does the same, so their digests stay equal. If space runs out, the other
-    /// chunks are left for the next call.
-    package mutating func migrateLegacyChunks() {
-        while let key = chunkDirectory.legacy.popLast() {
-            guard migrateLegacyChunk(key) else { return chunkDirectory.legacy.append(key) }
-        }
-    }
-
-    private mutating func migrateLegacyChunk(_ key: Key) -> Bool {
-        key.bytes.withUnsafeBytes { old in
-            let oldHash = hash(of: old, partition: Partition(of: key))
-            guard let split = old.lastIndex(of: UInt8(ascii: "#")),
-                var record = load(old, oldHash)?.record, record.contentType.isChunk,
-                record.kind == .value
-            else { return true }
-            record.key = InternalKey.chunk(
-                Array(old[(split + 1)...]), of: Key(Array(old[..<split])))
-            guard record.key.bytes.count <= Key.maxLength else { return true }
-            let outcome = merge(batch: [record], admission: .repair, isMove: true)
-            if case .overloaded = outcome { return false }
-            _ = remove(old, oldHash, ifVersion: record.version)
-            return true
         }
     }
 }

@@ -12,11 +12,8 @@ extension RecordStore {
 
     /// Stores the records, which must have distinct keys, if each is newer than the stored version
     /// of its key and there is space for all. With any outcome but `accepted`, none was stored.
-    ///
-    /// - Parameter isMove: Whether the records are stored already under other keys, so that the
-    ///   eviction history does not apply to them.
     package mutating func merge(
-        batch records: [Record], admission: WriteAdmission = .ordinary, isMove: Bool = false
+        batch records: [Record], admission: WriteAdmission = .ordinary
     ) -> MergeOutcome {
         let size = Self.size(ofBatch: records)
         precondition(size <= Self.maxBatchSize, "a batch of \(size) bytes fits into no segment")
@@ -30,7 +27,7 @@ extension RecordStore {
                 return (find(source.key, hash), evictionLimit(source, hash, isCopy: false))
             }
             if let stored, stored.version >= record.version { return .superseded(stored.version) }
-            if let limit, !isMove, stored?.isTombstone ?? true { return .evicted(limit) }
+            if let limit, stored?.isTombstone ?? true { return .evicted(limit) }
             replaced += stored?.footprint ?? 0
         }
         let isDelete = records.allSatisfy { $0.kind == .tombstone }

@@ -135,22 +135,4 @@ struct ConditionalWriteTests {
             #expect(try await client.get("k") == nil)
         }
     }
-
-    @Test("an old node gives a clear error for a conditional write, and still accepts an update")
-    func oldNode() async throws {
-        let cluster = try FakeCluster(1)
-        defer { cluster.stop() }
-        cluster.onData {
-            guard case .atomic(_, let command) = $0.request else { return .reply(.entry(nil)) }
-            let reply: CommandReply =
-                command.hasPrecondition ? .error("ERR syntax error") : .array([.ok])
-            return .reply(.atomic(reply, FakeCluster.version))
-        }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
-            let failure = await thrown { try await client.set("k", "v", if: .absent) }
-            #expect(failure?.code == .notEnabled && failure?.isDefinite == true)
-            let version = try await client.update("k") { _ in [1] }
-            #expect(version == FakeCluster.version)
-        }
-    }
 }

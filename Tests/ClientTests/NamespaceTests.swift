@@ -85,17 +85,6 @@ struct NamespaceTests {
         }
     }
 
-    @Test("a listing says when a node is too old for it")
-    func oldNode() async throws {
-        let cluster = try FakeCluster(1)
-        defer { cluster.stop() }
-        cluster.onData { _ in .reply(.failure(Failure(.badRequest, "cannot decode the request"))) }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
-            let failure = await thrown { try await client.keys().collected() }
-            #expect(failure?.code == .notEnabled)
-        }
-    }
-
     @Test("a listing fetches each page when it is needed")
     func pages() async throws {
         let cluster = try FakeCluster(1)

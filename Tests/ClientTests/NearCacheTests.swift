@@ -217,16 +217,6 @@ struct NearCacheTests {
         }
     }
 
-    @Test("a node with protocol version 7 gets ordinary QUORUM reads, and nothing is cached")
-    func oldNode() async throws {
-        try await withFakeNode { client, node in
-            node.onHello(.welcome(version: 7))
-            let texts = [try await client.get("k")?.text, try await client.get("k")?.text]
-            #expect(texts == ["old", "old"])
-            #expect(node.dataRequests == [.get("k", .quorum), .get("k", .quorum)])
-        }
-    }
-
     @Test("a miss moves from one silent owner to the next until one responds")
     func pausedOwners() async throws {
         let cluster = try FakeCluster(3, replicas: 3)

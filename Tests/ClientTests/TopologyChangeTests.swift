@@ -26,14 +26,12 @@ struct TopologyChangeTests {
         } while node.data.last?.header.epoch != topology.epoch
     }
 
-    @Test(
-        "replies from a newer epoch count only if the owners enforce epochs (M1)",
-        arguments: [UInt16(7), 8])
-    func newerEpoch(_ version: UInt16) async throws {
-        try await owners.withOwners(greeting: .welcome(version: version)) { client, cluster in
+    @Test("replies from a newer epoch count, because the owners enforce epochs (M1)")
+    func newerEpoch() async throws {
+        try await owners.withOwners(greeting: .welcome()) { client, cluster in
             for node in cluster.nodes { node.onOwnerFrame { _ in .write(.accepted, epoch: 2) } }
             try await client.set(key, [1], consistency: .quorum)
-            #expect(owners.coordinatedRequests(cluster).count == (version == 7 ? 1 : 0))
+            #expect(owners.coordinatedRequests(cluster).isEmpty)
         }
     }
 

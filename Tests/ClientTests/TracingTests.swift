@@ -8,13 +8,12 @@ struct TracingTests {
 
     /// Runs `body` with a traced client that is connected to three scripted owners of every key.
     private func withOwners(
-        version: UInt16 = ProtocolVersion.supported.upperBound,
         _ body: (Client, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
         for node in cluster.nodes {
-            node.onHello(.welcome(version: version))
+            node.onHello(.welcome())
             node.onOwnerFrame(FanOutTests.owner(10, "purple"))
         }
         var configuration = ClientConfiguration(seeds: cluster.seeds, cluster: "vines")
@@ -50,11 +49,9 @@ struct TracingTests {
         }
     }
 
-    @Test(
-        "direct requests of a sampled span leave the batch and carry its context",
-        arguments: [7, ProtocolVersion.supported.upperBound])
-    func direct(version: UInt16) async throws {
-        try await withOwners(version: version) { client, cluster in
+    @Test("direct requests of a sampled span leave the batch and carry its context")
+    func direct() async throws {
+        try await withOwners { client, cluster in
             try await client.set(FanOutTests.key, "purple", consistency: .all)
             _ = try await client.get(FanOutTests.key, consistency: .all)
             for node in cluster.nodes {

@@ -271,7 +271,7 @@ extension ClusterTests {
         }
 
         @Test(
-            "a state file that holds votes is synced under every fsync policy",
+            "the state file is synced under every fsync policy",
             arguments: ["always", "batch", "off"])
         func fsync(policy: String) async throws {
             try await ProcessCluster.run(1, starting: false) { cluster in
@@ -292,10 +292,9 @@ extension ClusterTests {
                 // The state file is written before anything is sent, and again when the cluster
                 // forms.
                 try #require(value("state_writes_total") >= 2)
-                // A synced write syncs the file and its directory. The first write holds no votes,
-                // so it follows the policy.
+                // A synced write syncs the file and its directory.
                 let (syncs, all) = (value("state_syncs_total"), 2 * value("state_writes_total"))
-                try #require(policy == "off" ? syncs < all : syncs == all)
+                try #require(syncs == all)
             }
         }
 

@@ -115,15 +115,15 @@ struct CommandTreeTests {
         #expect(
             await ToolRun(["version"]).output == """
                 grepvine \(ServerVersion.version) (commit \(commit))
-                protocol versions: 7, 8
-                disk formats: GRVSTAT1, GRVSTAT2, GRVRECS2, GRVMARK1, GRVNEWF1, GRVKEYS1
+                protocol versions: 8
+                disk formats: GRVSTAT2, GRVRECS2, GRVMARK1, GRVNEWF1, GRVKEYS1
                 backup formats: grepvine-backup 1
 
                 """)
         #expect(
             await ToolRun(["version", "--json"]).output
                 == #"{"version":"\#(ServerVersion.version)","commit":"\#(commit)","#
-                + #""protocolVersions":[7,8],"diskFormats":["GRVSTAT1","GRVSTAT2","GRVRECS2","#
+                + #""protocolVersions":[8],"diskFormats":["GRVSTAT2","GRVRECS2","#
                 + #""GRVMARK1","GRVNEWF1","GRVKEYS1"],"backupFormats":["grepvine-backup 1"]}"#
                 + "\n")
     }

@@ -81,6 +81,17 @@ struct TopologyTests {
         }
         #expect(Set(digests).count == digests.count)
         #expect(Self.checked()?.digest == base.digest)
-        #expect(base.digest == 3_434_637_608_928_330_408)
+    }
+
+    @Test("the digest is the same in every build")
+    func stableDigest() {
+        let id = NodeID(high: 1, low: 2)
+        let only = Member(
+            id: id, name: "n", address: Address(host: "h", port: 1), respPort: 2, httpPort: 3,
+            bootEpoch: 4, zone: "z", host: "m", weight: 100, state: .active)
+        let topology = Topology(
+            cluster: "c", clusterID: id, epoch: 4, replicas: 1, members: [only],
+            ownerTable: Array(repeating: 0, count: Partition.count))
+        #expect(topology?.digest == 13_461_432_839_956_168_857)
     }
 }

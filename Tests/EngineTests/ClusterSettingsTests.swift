@@ -96,8 +96,8 @@ struct ClusterSettingChangeTests {
         #expect(ClusterSettings(flags: flags.map { [name: $0] }).values[name] == chosen)
     }
 
-    @Test("an upgraded cluster gets its settings once all members have reported their flags")
-    func upgrade() throws {
+    @Test("a cluster without settings gets them once all members have reported their flags")
+    func firstSettings() throws {
         var view = ClusterView(Self.topology(hasSettings: false))
         let flags = Self.defaults.merging(["eviction": "s3fifo"]) { $1 }
         for member in view.topology.members {

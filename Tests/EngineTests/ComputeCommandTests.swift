@@ -204,10 +204,4 @@ struct ComputeCommandTests {
             #expect((reply.elements.first ?? reply) == .error("ERR syntax error"))
         }
     }
-
-    @Test("nothing is written while a member may run protocol version 7")
-    func upgrade() {
-        let failure = #expect(throws: Failure.self) { try send(.fence, ThreeNodeCluster()) }
-        #expect(failure?.code == .notReady)
-    }
 }

@@ -37,7 +37,10 @@ struct FullMemoryTests {
 
     @Test("a coordinator backs off from a full owner and does not report it as slow (E1)")
     func backsOff() throws {
-        let test = TestNode { $0.seeds = [Address(host: "h2", port: 1)] }
+        let test = TestNode {
+            $0.seeds = [Address(host: "h2", port: 1)]
+            $0.limits.allowsFastPath = false
+        }
         let others = (2...3).map { NodeID(high: $0, low: $0) }
         let members = ([test.node.id] + others).map { id in
             Member(

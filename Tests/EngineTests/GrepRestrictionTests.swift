@@ -12,14 +12,10 @@ struct GrepRestrictionTests {
     private static let others: [Key] = ["a", "team", "teams/1", "z", "@db1/team/1"]
 
     /// Three nodes, of which the coordinator is an owner only if `owners` is 3.
-    ///
-    /// - Parameter isVersion7: Whether the peers are not known to support scopes.
-    private static func cluster(_ keys: [Key], owners: Int = 2, isVersion7: Bool = false)
-        -> ThreeNodeCluster
-    {
+    private static func cluster(_ keys: [Key], owners: Int = 2) -> ThreeNodeCluster {
         let cluster = ThreeNodeCluster(owners: owners)
         for key in keys { cluster.store(key, on: Array([1, 2, 0].prefix(owners))) }
-        guard !isVersion7, let topology = cluster.nodes[0].topology else { return cluster }
+        guard let topology = cluster.nodes[0].topology else { return cluster }
         var draft = TopologyDraft(topology)
         draft.settings.version = 1
         draft.settings.accounts["ann"] = Account(name: "ann").encoded
@@ -82,13 +78,6 @@ struct GrepRestrictionTests {
         let (hits, summary) = try Self.run(query, on: Self.cluster(Self.own + Self.others))
         #expect(hits.count == 11)
         #expect(summary.bytesSearched > 0)
-    }
-
-    @Test("owners that may not support scopes are not asked, and the result is incomplete")
-    func oldPeers() throws {
-        let cluster = Self.cluster(Self.own + Self.others, isVersion7: true)
-        let (hits, summary) = try Self.run(GrepQuery("v").restricted(to: Self.scope), on: cluster)
-        #expect(hits.isEmpty && summary.reasons == [.unreachable])
     }
 
     @Test("the owner that takes over from a silent one applies the scope")

@@ -235,13 +235,15 @@ struct KeyTrackingTests {
         #expect(client.invalidated == ["k0"] && count == 1)
     }
 
-    @Test("a key is not tracked unless a quorum of its owners speaks protocol version 8")
-    func oldMembers() {
+    @Test("a key is not tracked unless a quorum of its owners is connected")
+    func disconnectedOwners() {
         let client = PollingClient()
-        client.cluster.nodes[0].node.context.peers.all[0].protocolVersion = 7
+        let test = client.cluster.nodes[0]
+        test.node.context.peers.all[0].isConnected = false
         #expect(client.read("a"))
-        client.cluster.nodes[0].node.context.peers.all[1].protocolVersion = 7
-        #expect(!client.read("b"))
+        test.node.context.peers.all[1].isConnected = false
+        let canConfirm = OwnerStreams.canConfirm(Partition(of: Key("b")), test.node.context)
+        #expect(!canConfirm)
     }
 
     @Test("the owners stop recording changes after the last client has gone (I1)")

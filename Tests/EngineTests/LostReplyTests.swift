@@ -12,7 +12,10 @@ struct LostReplyTests {
 
     /// Sets up two connected nodes that own every partition.
     init() {
-        test = TestNode { $0.replicas = 2 }
+        test = TestNode {
+            $0.replicas = 2
+            $0.limits.allowsFastPath = false
+        }
         let members = [test.node.id, Self.other].map { id in
             Member(
                 id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),

@@ -2,7 +2,7 @@ import GrepvineDistCore
 
 @testable import GrepvineEngine
 
-/// The messages that protocol version 8 has added or extended.
+/// The messages of moves, the topology register, jobs and status queries.
 extension MessageKind {
     private static let promise = {
         var votes = RegisterVotes()

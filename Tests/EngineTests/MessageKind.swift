@@ -293,8 +293,7 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 GrepBatchMessage(.overloaded).encoded(),
                 GrepBatchMessage(
-                    .complete, hits: [DocumentHit(key: "k", version: version, matchingLines: 2)],
-                    isPacked: true
+                    .complete, hits: [DocumentHit(key: "k", version: version, matchingLines: 2)]
                 ).encoded(),
                 GrepBatchMessage(
                     number: 3, .inProgress,

@@ -15,7 +15,7 @@ struct MissedWritesTests {
 
     /// Returns a node that is one of the three owners of every partition.
     private static func member() -> TestNode {
-        let test = TestNode(id: NodeID(high: 1, low: 1))
+        let test = TestNode { $0.limits.allowsFastPath = false }
         let members = (1...3).map { number in
             Member(
                 id: NodeID(high: UInt64(number), low: 1), name: "n\(number)",

@@ -23,7 +23,7 @@ struct NonOwnerCoordinatorTests {
 
     /// Stores `k` on a single node, then moves all partitions to three connected peers.
     init() {
-        test = TestNode()
+        test = TestNode { $0.limits.allowsFastPath = false }
         _ = TestRedisClient(test).call("SET", "k", "mine")
         test.node.context.topology = Self.topology(Self.epoch)
         test.node.context.isSoleOwner = false

@@ -97,19 +97,6 @@ struct PaxosBatchTests {
         #expect(reply == "+OK\r\n" && frames[.prepare] == nil)
     }
 
-    @Test("a peer at protocol version 7 gets single frames")
-    func oldPeers() {
-        for test in cluster.nodes {
-            for index in test.node.peers.all.indices {
-                test.node.context.peers.all[index].protocolVersion = 7
-            }
-        }
-        let (reply, frames) = callForEachKey(["INCR"])
-        #expect(reply == repeated(":1\r\n"))
-        #expect(frames[.forward] == 30 && frames[.prepare] == 30 && frames[.write] == 60)
-        #expect(frames.keys.allSatisfy { !(113...116).contains($0.rawValue) })
-    }
-
     @Test("the reply to a batched command is recovered from the replicas")
     func recoversOutcome() {
         _ = cluster.call([["SET", "k", "41"]])

@@ -182,17 +182,6 @@ struct PrefixStatisticsTests {
         #expect(try Self.result(of: test) { _ = cluster.exchange() }.total.keys == 5)
     }
 
-    @Test("a node refuses statistics while a member may speak only protocol version 7")
-    func version7() {
-        let test = ThreeNodeCluster().nodes[0]
-        Self.begin("", on: test)
-        guard case .failure(let failure)? = Self.takeResponse(of: test) else {
-            Issue.record("no failure")
-            return
-        }
-        #expect(failure.code == .unavailable && failure.message.contains("protocol version 8"))
-    }
-
     @Test("the requests of a node are limited, and end with their connection")
     func limit() {
         let test = TestNode()

@@ -144,11 +144,4 @@ struct QuorumGrepTests {
         let result = test.grep()
         #expect(result.isComplete && result.hits.isEmpty)
     }
-
-    @Test("a grep at QUORUM fails while a member may speak only protocol version 7")
-    func outdatedMember() {
-        let client = ThreeNodeCluster().client
-        let reply = client.call("GREP", "needle", "CONSISTENCY", "quorum")
-        #expect(reply.hasPrefix("-") && reply.contains("requires protocol version 8"))
-    }
 }

@@ -139,7 +139,7 @@ struct ReadinessTests {
     /// Replies to all pending pulls as owners whose partitions are empty, and optionally to reads
     /// of the topology register as members that have not voted.
     private static func replyToPulls(
-        of test: TestNode, isRecovering: Bool, answersRegister: Bool = false
+        of test: TestNode, isRecovering: Bool, answersRegister: Bool = true
     ) {
         var requests: [(NodeID, FrameHeader)] = []
         for peer in test.node.peers.all {

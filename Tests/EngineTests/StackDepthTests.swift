@@ -17,7 +17,10 @@ struct StackDepthTests {
     /// A node that owns every partition together with one connected peer.
     private final class Pair: @unchecked Sendable {
         // Sendable because only the test's thread uses it.
-        let test = TestNode { $0.replicas = 2 }
+        let test = TestNode {
+            $0.replicas = 2
+            $0.limits.allowsFastPath = false
+        }
 
         init() {
             let members = [test.node.id, other].map { id in

@@ -144,9 +144,4 @@ struct SystemRecordTests {
         #expect(refused == 2048)
         #expect(codes(send([(writing("x", usesReserve: true), 0)], to: cluster)) == [nil])
     }
-
-    @Test("nothing is written while a member may run protocol version 7")
-    func upgrade() {
-        #expect(codes(send([(writing("x"), 0)], to: ThreeNodeCluster())) == [.notReady])
-    }
 }

@@ -56,15 +56,6 @@ struct TopologyReportTests {
             ])
     }
 
-    @Test("the council is not checked while a member runs an older release")
-    func mixedVersions() throws {
-        var view = Self.view(members: 3)
-        view.reports[Self.id(2)] = RebalanceReport()
-        view.outdated = [Self.member(3)]
-        #expect(try view.reasonsNotToStop(["n1"]) == [])
-        #expect(try view.reasonsNotToStop(["n1", "n3"]).count == 1, "quorums are still checked")
-    }
-
     @Test("a partition in its joint phase needs three of its four owners (M2)")
     func jointQuorum() throws {
         let planned = try Self.joining()

@@ -87,18 +87,6 @@ struct WriteDeltaTests {
         #expect(second.frames[.deltaBatch] == 2 && second.frames[.write] == nil)
     }
 
-    @Test("a peer at protocol version 7 gets complete records")
-    func olderPeers() {
-        let cluster = Self.cluster(["SADD", "k", "m#"])
-        for test in cluster.nodes {
-            for index in test.node.peers.all.indices {
-                test.node.context.peers.all[index].protocolVersion = 7
-            }
-        }
-        let frames = cluster.call([["SADD", "k", "new"]]).frames
-        #expect(frames[.deltaBatch] == nil && frames[.write] == 2)
-    }
-
     private static let base = Record(
         key: Key("k"), version: Version(clock: HybridTimestamp(rawValue: 5 << 16), origin: 1),
         value: Array(0..<200))

@@ -27,6 +27,7 @@ struct BackpressureTests {
     init() {
         test = TestNode {
             $0.replicas = 2
+            $0.limits.allowsFastPath = false
             $0.limits.maxPeerOutputBytes = 2 << 20
         }
         client = TestRedisClient(test)

@@ -199,13 +199,6 @@ struct ClientTrackingTests {
         #expect(reply == "*1500\r\n" + String(repeating: "_\r\n", count: 1500) + push("k"))
     }
 
-    @Test("with a majority of members at protocol version 7, every read is invalidated at once")
-    func oldMembers() {
-        let cluster = ThreeNodeCluster.tracking()
-        for peer in 0..<2 { cluster.nodes[0].node.context.peers.all[peer].protocolVersion = 7 }
-        #expect(cluster.send("GET k") == "_\r\n" + push("k"))
-    }
-
     @Test("HELLO reports a server and version with which redis-py enables its cache")
     func hello() {
         let reply = TestRedisClient(TestNode()).run("HELLO 3")

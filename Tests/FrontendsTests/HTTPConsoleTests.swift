@@ -74,7 +74,7 @@ struct HTTPConsoleTests {
         let counts = try #require(
             body.firstMatch(of: /"uptimeMilliseconds":(\d+),"reads":2,"writes":1,"greps":3/))
         #expect(Int(counts.1) ?? 0 >= 500)
-        // A client of protocol 7 could not decode the counters.
+        // Only reports to other members have the counters.
         #expect(http.test.node.health.activity == nil)
     }
 

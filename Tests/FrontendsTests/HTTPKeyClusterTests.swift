@@ -89,14 +89,6 @@ struct HTTPKeyClusterTests {
         #expect(Set(tags).count == 3)
     }
 
-    @Test("a conditional write is refused until all members are upgraded")
-    func mixedVersions() {
-        let http = TestHTTPCluster(settingsVersion: 0)
-        #expect(http.call("PUT /v1/keys/k", body: "old").status == 204)
-        let response = http.call("PUT /v1/keys/k", ["If-Match: *"], body: "new")
-        #expect(response.status == 503 && response.body?.contains("upgraded") == true)
-    }
-
     @Test("replies report a missing replica, and a listing fails without a majority")
     func missingReplicas() {
         func disconnect(_ index: Int) {

@@ -17,7 +17,7 @@ struct PrefixListingTests {
         let cluster = ThreeNodeCluster()
         private var clock = HybridTimestamp(TestNode.start).rawValue
 
-        init(replicas: Int = 3, isVersion7: Bool = false, rules: String? = nil) throws {
+        init(replicas: Int = 3, rules: String? = nil) throws {
             let base = try #require(cluster.nodes[0].topology)
             let owners = (0..<Partition.count).flatMap { partition in
                 (0..<replicas).map { UInt16((partition + $0) % 3) }
@@ -26,7 +26,7 @@ struct PrefixListingTests {
                 cluster: base.cluster, clusterID: base.clusterID, epoch: base.epoch,
                 replicas: replicas, members: base.members, ownerTable: owners)
             var draft = TopologyDraft(try #require(spread as Topology?))
-            draft.settings.version = isVersion7 ? 0 : 1
+            draft.settings.version = 1
             if let rules {
                 var user = Account(name: "ann")
                 for rule in ("on +@all " + rules).split(separator: " ") {
@@ -203,14 +203,6 @@ struct PrefixListingTests {
             keys += reply.dropFirst()
         }
         #expect(cursor == "0" && keys.sorted() == Self.names(with: "t7:"))
-    }
-
-    @Test("a cluster with a member of protocol version 7 lists all keys and filters them")
-    func version7() throws {
-        let fixture = try Fixture(replicas: 2, isVersion7: true)
-        fixture.index()
-        #expect(fixture.call("KEYS t7:77*").sorted() == Self.names(with: "t7:77"))
-        #expect(fixture.visited == 20_000)
     }
 
     @Test("a user's listing reads only the records with the user's prefixes")

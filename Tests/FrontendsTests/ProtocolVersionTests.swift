@@ -6,7 +6,7 @@ import Testing
 @testable import GrepvineFrontends
 @testable import NodeTestSupport
 
-@Suite("Topologies for clients and nodes of both protocol versions")
+@Suite("Protocol versions and topology announcements")
 struct ProtocolVersionTests {
     private let test = TestNode()
     private let other = Member(
@@ -16,7 +16,7 @@ struct ProtocolVersionTests {
     /// Returns a client's session after its handshake.
     private func connect(upTo version: UInt16) -> RPCSession {
         var session = RPCSession(id: 9, address: "test")
-        let hello = HandshakeHello(protocols: 7...version, role: .client, cluster: "", name: "test")
+        let hello = HandshakeHello(protocols: 8...version, role: .client, cluster: "", name: "test")
         var input = IOBuffer()
         var output = IOBuffer()
         input.appendFrame(
@@ -40,28 +40,9 @@ struct ProtocolVersionTests {
         return draft.build()
     }
 
-    @Test("a client of version 7 gets a topology that it can decode, with the real epoch")
-    func projection() throws {
-        var draft = TopologyDraft(try planned())
-        draft.begin(PartitionMove(source: nil, destination: other.id), of: Partition.all[5])
-        let joint = draft.build()
-        var received: [Topology] = []
-        for version: UInt16 in [7, 8] {
-            var session = connect(upTo: version)
-            var output = IOBuffer()
-            session.deliver(.topology(joint), 1, node: test.node, output: &output)
-            if case .topology(let topology)? = response(in: output.bytes) {
-                received.append(topology)
-            }
-        }
-        #expect(received.map(\.isVersion7) == [true, false])
-        #expect(received.map(\.epoch) == [joint.epoch, joint.epoch])
-        #expect(received.map { $0.owners(of: Partition.all[5]).count } == [1, 2])
-    }
-
     @Test("a client is told of a changed topology once, and not during a rebalance")
     func announcement() throws {
-        var session = connect(upTo: 8)
+        var session = connect(upTo: 9)
         func announced() -> Response? {
             var output = IOBuffer()
             _ = session.announceTopology(node: test.node, output: &output)
@@ -79,16 +60,17 @@ struct ProtocolVersionTests {
         #expect(announced() == nil)
     }
 
-    @Test("a node of version 7 is rejected by a cluster whose topology needs version 8")
-    func oldNode() {
+    @Test("a node of an unknown protocol version is rejected", arguments: [7, 9] as [UInt16])
+    func unknownVersion(_ version: UInt16) {
         let hello = HandshakeHello(
-            protocols: 7...7, role: .node, cluster: "grepvine", node: other.id, name: "old")
+            protocols: version...version, role: .node, cluster: "grepvine", node: other.id,
+            name: "n2")
         guard case .failure(let error) = test.node.handleHello(hello, from: "test") else {
             Issue.record("the node was accepted")
             return
         }
         #expect(error.rejection.failure.code == .unsupportedProtocol)
-        #expect(error.rejection.failure.message.contains("upgrade that node"))
+        #expect(error.rejection.failure.message.contains("supports \(version) to \(version)"))
         #expect(test.node.context.hello().protocols == 8...8)
     }
 }

@@ -7,13 +7,7 @@ final class TestHTTPCluster {
     let cluster = ThreeNodeCluster()
     private let clients: [TestHTTPClient]
 
-    /// - Parameter version: The version of the cluster settings; 0 as during an upgrade.
-    init(settingsVersion version: UInt64 = 1) {
-        clients = cluster.nodes.map { TestHTTPClient($0) }
-        guard var draft = cluster.nodes[0].topology.map({ TopologyDraft($0) }) else { return }
-        draft.settings.version = version
-        cluster.install(draft.build())
-    }
+    init() { clients = cluster.nodes.map { TestHTTPClient($0) } }
 
     /// Sends a request to one node, and delivers frames until all nodes are idle.
     @discardableResult

@@ -34,18 +34,23 @@ final class ThreeNodeCluster {
                 id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
                 bootEpoch: 7, zone: zone)
         }
-        for test in nodes {
-            test.node.context.topology = Topology(
+        // The settings have no values, so that each node follows its own configuration.
+        var settings = ClusterSettings()
+        settings.version = 1
+        let row: [UInt16] = [1, 2, 0]
+        let table = OwnerTable(uniform: Partition.all.flatMap { _ in row.prefix(owners) })
+        let topology = table.flatMap {
+            Topology(
                 cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: owners,
-                members: members,
-                ownerTable: (0..<Partition.count).flatMap { _ in [1, 2, 0].prefix(owners) })
+                members: members, owners: $0, settings: settings)
+        }
+        for test in nodes {
+            test.node.context.topology = topology
             test.node.context.isSoleOwner = false
             test.node.context.updatePeers()
             test.node.replica.startHistory(after: HybridTimestamp(rawValue: 0))
             for id in Self.ids where id != test.node.id {
-                test.node.handle(
-                    .linkUp(id, protocolVersion: ProtocolVersion.supported.upperBound), at: test.now
-                )
+                test.node.handle(.linkUp(id), at: test.now)
             }
             test.learnTime()
         }

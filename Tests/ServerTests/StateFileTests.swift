@@ -30,19 +30,6 @@ struct StateFileTests {
         return draft.build()
     }
 
-    @Test("the previous release's format is kept until the node votes or the topology changes")
-    func formats() throws {
-        func magic(_ state: PersistedNodeState) -> String {
-            String(decoding: StateFile.encode(state).prefix(8), as: UTF8.self)
-        }
-        var (voted, changed) = (Self.state, Self.state)
-        voted.votes = RegisterVotes()
-        voted.votes?.promised = Version(clock: HybridTimestamp(rawValue: 1), origin: 2)
-        changed.topology = try Self.planned()
-        #expect([Self.state, voted, changed].map(magic) == ["GRVSTAT1", "GRVSTAT2", "GRVSTAT2"])
-        #expect(StateFile.decode(StateFile.encode(voted)) == voted)
-    }
-
     @Test(
         "votes, their loss and an unverified topology survive a restart", arguments: [false, true])
     func votes(isVerified: Bool) throws {
@@ -62,12 +49,10 @@ struct StateFileTests {
         }
     }
 
-    @Test(
-        "the state round-trips with and without a topology", arguments: FsyncPolicy.allCases
-    )
-    func roundTrip(_ fsync: FsyncPolicy) throws {
+    @Test("the state round-trips with and without a topology")
+    func roundTrip() throws {
         try Self.withDirectory { directory in
-            let first = try StateFile(directory: directory, fsync: fsync)
+            let first = try StateFile(directory: directory)
             #expect(try StateFile.read(in: directory) == nil)
             for state in [
                 PersistedNodeState(id: NodeID(high: 1, low: 2), bootEpoch: 3), Self.state,
@@ -79,14 +64,15 @@ struct StateFileTests {
     }
 
     @Test(
-        "the format of a newer release is not reported as corruption",
+        "the format of another release is not reported as corruption",
         arguments: [
-            ("GRVSTAT3", "GRVSTAT3 of a newer release"), ("GRVSTAT2", "corrupt"),
+            ("GRVSTAT3", "GRVSTAT3 of another release"), ("GRVSTAT1", "another release"),
+            ("GRVSTAT2", "corrupt"),
             ("GRVSTATx", "corrupt"), ("GRVSTAT", "corrupt"), ("", "corrupt"),
         ])
-    func newerFormat(_ content: String, _ reason: String) throws {
+    func otherFormat(_ content: String, _ reason: String) throws {
         try Self.withDirectory { directory in
-            _ = try StateFile(directory: directory, fsync: .off)
+            _ = try StateFile(directory: directory)
             try Data(content.utf8).write(to: URL(filePath: directory + "/state"))
             let error = #expect(throws: DataDirectoryError.self) {
                 try StateFile.read(in: directory)
@@ -98,7 +84,7 @@ struct StateFileTests {
     @Test("only the owner can read the directory, and the state with its hashes of passwords")
     func permissions() throws {
         try Self.withDirectory { directory in
-            try StateFile(directory: directory, fsync: .off).write(Self.state)
+            try StateFile(directory: directory).write(Self.state)
             let attributes = try FileManager.default.attributesOfItem(atPath: directory + "/state")
             #expect((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o600)
             let folder = try FileManager.default.attributesOfItem(atPath: directory)
@@ -109,15 +95,15 @@ struct StateFileTests {
     @Test("the data directory is locked by one owner at a time")
     func locked() throws {
         try Self.withDirectory { directory in
-            var first: StateFile? = try StateFile(directory: directory, fsync: .off)
+            var first: StateFile? = try StateFile(directory: directory)
             try first?.write(Self.state)
             let error = #expect(throws: DataDirectoryError.self) {
-                try StateFile(directory: directory, fsync: .off)
+                try StateFile(directory: directory)
             }
             #expect(error?.description.contains("in use by another process") == true)
             first = nil
             #expect(
-                try StateFile.read(in: StateFile(directory: directory, fsync: .off).directory)
+                try StateFile.read(in: StateFile(directory: directory).directory)
                     == Self.state)
         }
     }
@@ -125,7 +111,7 @@ struct StateFileTests {
     @Test("a partial write left by a crash is ignored")
     func halfWritten() throws {
         try Self.withDirectory { directory in
-            let file = try StateFile(directory: directory, fsync: .batch)
+            let file = try StateFile(directory: directory)
             try file.write(Self.state)
             try Data([1, 2, 3]).write(to: URL(fileURLWithPath: directory + "/state.tmp"))
             #expect(try StateFile.read(in: directory) == Self.state)
@@ -146,7 +132,7 @@ struct StateFileTests {
         }
         #expect(StateFile.decode(bytes + [0]) == nil)
         try Self.withDirectory { directory in
-            _ = try StateFile(directory: directory, fsync: .off)
+            _ = try StateFile(directory: directory)
             for content in [[], Array(StateFile.encode(Self.state).dropLast(7))] {
                 try Data(content).write(to: URL(fileURLWithPath: directory + "/state"))
                 let error = #expect(throws: DataDirectoryError.self) {

@@ -49,22 +49,6 @@ struct WriteAheadLogTests {
         }
     }
 
-    @Test("the checkpoint of an older data directory is found under its old name")
-    func legacyCheckpoint() throws {
-        try Self.withDirectory { directory in
-            let wal = try WriteAheadLog(directory: directory, owner: Self.owner, policy: .always)
-            let segment = try #require(MemorySegment(bytes: 4096))
-            #expect(wal.begin(1, segment))
-            let checkpoint = Checkpoint(
-                owner: Self.owner, wasCleanShutdown: true, isComplete: true, deadRecords: [1: []],
-                nextSerial: 2)
-            try Data(checkpoint.encoded(checksum: WriteAheadLog.checksum))
-                .write(to: URL(fileURLWithPath: wal.directory + "/marks"))
-            let persisted = try #require(try wal.read(memory: nil) { _ in })
-            #expect(persisted.checkpoint == checkpoint && persisted.isIntact)
-        }
-    }
-
     /// A fault in a directory whose checkpoint names file 1, and whose files 2 and 4 are newer.
     enum Fault: CaseIterable {
         case nothing, newestRemoved, newestEmptied, middleRemoved, oldestEmptied

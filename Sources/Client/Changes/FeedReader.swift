@@ -114,11 +114,7 @@ package final class FeedReader {
         let wasOpen = stream != nil
         close()
         guard failover.retries(after: failure, from: node, at: SystemClock.instant()) else {
-            guard failure.isUnknownRequest else { throw failure }
-            throw Failure(
-                .notEnabled,
-                "\(node.map { "\($0)" } ?? "the node") runs an older release; the change feed"
-                    + " requires protocol version 8 on all members")
+            throw failure
         }
         guard progress.canResume else {
             throw Failure(

@@ -61,10 +61,6 @@ extension Computation {
         guard case .error(let text) = outcome.reply else {
             return (outcome.reply, outcome.version, sentAt)
         }
-        // A node of protocol version 7 does not know the command.
-        guard !text.hasSuffix("is not a single-key command") else {
-            throw Failure(.notReady, cause: ComputeCommand.upgradeNeeded, outcome: .notApplied)
-        }
         guard case .fill(_, _?) = command else { throw Failure(.badRequest, text) }
         throw Failure(.tooLarge, String(text.trimmingPrefix("ERR ")))
     }

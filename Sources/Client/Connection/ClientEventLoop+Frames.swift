@@ -127,7 +127,6 @@ extension ClientEventLoop {
         link.lastFailure = nil
         link.node = welcome.node
         link.supportsBatches = configuration.maxFrame >= ClientRequestBatcher.maxReplySize
-        link.enforcesEpochs = welcome.protocolVersion >= ProtocolVersion.rebalancing
         link.keepsAllInMemory = welcome.keepsAllInMemory
         updateMemberLinks()
         // Calls that wait for an unresponsive node may now have an alternative.

@@ -61,9 +61,7 @@ final class NodeLink {
     @safe @exclusivity(unchecked) var gets = ClientRequestBatcher(.readBatch)
     /// The epoch by which all batched requests were routed.
     @safe @exclusivity(unchecked) var batchEpoch: UInt64 = 0
-    /// True if the node rejects requests that were routed by outdated owners (rule M1).
-    @safe @exclusivity(unchecked) var enforcesEpochs = false
-    /// True if the node accepts batch frames and its batched replies fit `maxFrame`.
+    /// True if the node's batched replies fit `maxFrame`.
     @safe @exclusivity(unchecked) var supportsBatches = false
     /// True if the node's handshake said that it neither evicts values nor spills them to disk.
     @safe @exclusivity(unchecked) var keepsAllInMemory = false

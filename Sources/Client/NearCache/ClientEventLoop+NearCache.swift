@@ -22,8 +22,7 @@ extension ClientEventLoop {
         guard let nearCache, case .trackedGet(let key, let atLeast) = call.request else {
             return call.request
         }
-        // Epochs and tracking both came with protocol version 8.
-        guard link.enforcesEpochs, link.tracking?.reads.count ?? 0 < LinkTracking.maxReads,
+        guard link.tracking?.reads.count ?? 0 < LinkTracking.maxReads,
             nearCache.withShard(of: key, { $0.wantsFill(of: key, at: now) })
         else { return .get(key, .quorum, atLeast: atLeast) }
         return call.request

@@ -11,20 +11,19 @@ extension ClientEventLoop {
         recordClusterTime(header.clock)
         observe(header.clock)
         defer { refreshIfStale(epoch: header.epoch, at: link.address) }
-        let epoch = header.epoch
         return unsafe FanOutReplies.decode(
             header, body, key: { fanOuts[$0]?.key },
-            write: { handleWriteReply($1, to: $0, epoch, on: link) },
-            read: { handleReadReply(to: $0, epoch, on: link, $1) })
+            write: { handleWriteReply($1, to: $0, on: link) },
+            read: { handleReadReply(to: $0, on: link, $1) })
     }
 
     private func handleWriteReply(
-        _ reply: WriteCoordinator.Reply, to id: UInt64, _ epoch: UInt64, on link: NodeLink
+        _ reply: WriteCoordinator.Reply, to id: UInt64, on link: NodeLink
     ) {
         guard let fanOut = fanOuts[id], fanOut.isWrite, let index = fanOut.endRequest(on: link)
         else { return }
         if !fanOut.isAcknowledged {
-            guard acceptReply(fanOut, epoch, from: link) else { return }
+            guard acceptReply(fanOut) else { return }
             switch reply {
             case .refused(.clockSkew): pauseClientTimestamps()
             case .superseded(let version): observe(version.clock.rawValue)
@@ -36,11 +35,11 @@ extension ClientEventLoop {
 
     /// Passes a replica's read reply to the state machine that counts the read's quorum.
     private func handleReadReply(
-        to id: UInt64, _ epoch: UInt64, on link: NodeLink, _ reply: (Bool) -> ReplicaReadReply?
+        to id: UInt64, on link: NodeLink, _ reply: (Bool) -> ReplicaReadReply?
     ) {
         guard let fanOut = fanOuts[id], !fanOut.isWrite,
             let index = fanOut.endRequest(on: link),
-            acceptReply(fanOut, epoch, from: link)
+            acceptReply(fanOut)
         else { return }
         if let began = fanOut.startedAt { link.tailLatency.record(now - began) }
         guard let reply = reply(fanOut.wantsValue(of: index)) else { return fallBack(fanOut) }
@@ -50,10 +49,8 @@ extension ClientEventLoop {
 
     /// Returns whether a reply may count towards the quorum; otherwise reroutes the call to a
     /// coordinating owner. A reply from a newer epoch counts, because the owner would have rejected
-    /// the request had the partition's owners changed (rule M1). A node of protocol version 7 does
-    /// not check that.
-    private func acceptReply(_ fanOut: FanOutRequest, _ epoch: UInt64, from link: NodeLink) -> Bool
-    {
+    /// the request had the partition's owners changed (rule M1).
+    private func acceptReply(_ fanOut: FanOutRequest) -> Bool {
         // A reply is this late only if the process was paused. Earlier acknowledgements may have
         // been lost since, and nodes assume that no operation stays open this long (design decision
         // 0010).
@@ -63,9 +60,7 @@ extension ClientEventLoop {
             fallBack(fanOut)
             return false
         }
-        if epoch <= fanOut.epoch || link.enforcesEpochs { return true }
-        fallBack(fanOut)
-        return false
+        return true
     }
 
     /// Records that the connection to the owner at `index` was lost before it replied.

@@ -17,9 +17,6 @@ package struct RequestChannel: Sendable {
             let response = try reply.response()
             stream = Self.cancellation(after: request, response).map { ($0, reply.connection) }
             return response
-        } catch let failure as Failure where failure.isUnknownRequest {
-            let text = "the node runs an older release, so all members must be upgraded first"
-            return .failure(Failure(.notEnabled, text))
         } catch {
             close()
             return .failure(Failure(callError: error))

@@ -60,11 +60,7 @@ struct KeyStream<Element>: AsyncSequence, AsyncIteratorProtocol, Sendable {
             return try element(page.removeFirst())
         } catch {
             (pager, page) = (nil, [])
-            guard (error as? GrepvineFailure)?.isUnknownRequest == true else { throw error }
-            throw GrepvineFailure(
-                .notEnabled,
-                "the node runs an older release, which cannot list keys at QUORUM; upgrade it or"
-                    + " use the consistency level ONE")
+            throw error
         }
     }
 }

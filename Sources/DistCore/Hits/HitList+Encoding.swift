@@ -1,4 +1,4 @@
-/// The encoding of hits between nodes of protocol version 8: the number of hits and the length of
+/// The encoding of hits between nodes: the number of hits and the length of
 /// their table as varints, then the table, then `bytes` unchanged.
 ///
 /// A row of the table is the version (16 bytes), then varints: the lengths of the key and of the

@@ -10,12 +10,10 @@ extension Topology {
         writer.write(UInt64(members.count))
         for member in members { writer.write(member) }
         for owner in owners.indexes { writer.write(owner) }
-        if !isVersion7 {
-            for length in owners.lengths { writer.write(length) }
-            for member in members { writer.write(text: member.process) }
-            writer.write(settings)
-            writer.write(rebalance)
-        }
+        for length in owners.lengths { writer.write(length) }
+        for member in members { writer.write(text: member.process) }
+        writer.write(settings)
+        writer.write(rebalance)
         return unsafe FastHash.hash(writer.bytes.span.bytes, seed: 0xc0ac_29b7_c97c_50dd)
     }
 }

@@ -117,30 +117,6 @@ extension Topology {
         return chosen.map(\.id)
     }
 
-    /// Whether the topology uses nothing that was added in protocol version 8.
-    package var isVersion7: Bool {
-        rebalance == RebalanceState() && settings.version == 0
-            && ownersPerPartition == maxOwnersPerPartition
-            && members.allSatisfy { $0.process.isEmpty }
-    }
-
-    /// The topology as clients of protocol version 7 can decode it: with only the first
-    /// `ownersPerPartition` owners of each partition. Nodes do not let a client coordinate requests
-    /// for a partition that is not uniform, so the missing owners never affect a quorum.
-    package var version7Projection: Topology {
-        if isVersion7 { return self }
-        var members = members
-        for index in members.indices { members[index].process = "" }
-        let projection = Topology(
-            cluster: cluster, clusterID: clusterID, epoch: epoch,
-            replicas: max(replicas, ownersPerPartition), members: members,
-            ownerTable: Partition.all.flatMap { owners[$0].prefix(ownersPerPartition) })
-        guard let projection else {
-            preconditionFailure("the projection of epoch \(epoch) is inconsistent")
-        }
-        return projection
-    }
-
     /// Returns this topology with the address that `address` gives for each member, if any.
     package func withAddresses(_ address: (Member) -> Address?) -> Topology {
         var changed = members

@@ -55,10 +55,6 @@ package enum ComputeCommand: Hashable, Sendable {
     package static let inspectName = " inspect"
     package static let fillName = " fill"
     package static let leaseName = " lease"
-
-    /// The cause of the failure in a cluster with members of protocol version 7.
-    package static let upgradeNeeded =
-        "get-or-compute works once all members are upgraded and running"
 }
 
 extension ComputeCommand {

@@ -14,8 +14,8 @@ package enum Request: Hashable, Sendable {
     /// Runs an atomic read-modify-write command on one key (rule C1).
     case atomic(Key, AtomicCommand)
     /// Reads a key at QUORUM for a client that caches it. The response is `.tracked` if the
-    /// connection now holds the key, and `.entry` if the result must not be cached. It needs
-    /// protocol version 8, and takes its turn among the connection's other requests for the key.
+    /// connection now holds the key, and `.entry` if the result must not be cached. It takes
+    /// its turn among the connection's other requests for the key.
     case trackedGet(Key, atLeast: Version? = nil)
     /// Waits for invalidations of the keys that this connection holds. `after` is the sequence
     /// number of the last `InvalidationBatch` received on the connection, or 0.

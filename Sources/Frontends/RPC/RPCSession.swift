@@ -44,8 +44,6 @@ package struct RPCSession {
     /// The boot epoch from the peer's handshake, and the value of `PeerTable.bootsSeen` when that
     /// epoch was last checked. The check for a restart is repeated only when that counter changes.
     private var peerBoot: (bootEpoch: UInt64, seen: UInt64) = (0, 0)
-    /// The protocol version that the handshake chose.
-    private var protocolVersion = ProtocolVersion.supported.upperBound
     /// The node's epoch at the handshake, or in the last call of `announceTopology`.
     private var announcedEpoch: UInt64 = 0
     private var authorization: RPCAuthorization
@@ -325,7 +323,7 @@ package struct RPCSession {
             output.appendFrame(reply, body: welcome.encoded())
             state = hello.node.map(State.peer) ?? .client
             (isAuthenticated, decoder) = (true, FrameDecoder(limit: FrameHeader.maxFrameSize))
-            (protocolVersion, announcedEpoch) = (welcome.protocolVersion, welcome.epoch)
+            announcedEpoch = welcome.epoch
             peerBoot = (hello.bootEpoch, node.context.peers.bootsSeen)
         case .failure(let error): reject(error.rejection, header.requestID, output: &output)
         }
@@ -421,9 +419,6 @@ package struct RPCSession {
     ) {
         var response = response.withoutAccounts
         node.context.useClientAddresses(in: &response)
-        if protocolVersion < ProtocolVersion.rebalancing, case .topology(let topology) = response {
-            response = .topology(topology.version7Projection)
-        }
         let header = FrameHeader(
             kind: FrameKind.response.rawValue, requestID: number,
             epoch: node.context.topology?.epoch ?? 0,

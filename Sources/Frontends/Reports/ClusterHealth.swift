@@ -176,8 +176,7 @@ extension ClusterHealth.MemberHealth {
 }
 
 extension [SettingReport] {
-    /// The version of the cluster settings that the node applies; nil if the node has no topology
-    /// or runs protocol version 7.
+    /// The version of the cluster settings that the node applies; nil if the node has no topology.
     package var settingsVersion: UInt64? {
         first { $0.name == SettingReport.versionName }.flatMap { UInt64($0.value) }
     }

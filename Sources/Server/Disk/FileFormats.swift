@@ -4,7 +4,7 @@ import GrepvineEngine
 package enum FileFormats {
     /// The formats of the files in a data directory.
     package static let disk = [
-        StateFile.magic, StateFile.magicWithVotes, RecordFile.magic, Checkpoint.magic,
+        StateFile.magic, RecordFile.magic, Checkpoint.magic,
         NewFileList.magic, KeyringFile.magic,
     ].map { String(decoding: $0, as: UTF8.self) }
 

@@ -16,7 +16,7 @@ public enum NodeSyncPolicy: String, Sendable, CaseIterable {
     /// the node's identity and topology are synced immediately.
     case batch
     /// Leaves writing back to the operating system. The log is synced only at checkpoints, at least
-    /// every 30 seconds. Votes on the topology are still synced immediately.
+    /// every 30 seconds. The node's identity and topology are still synced immediately.
     case off
 }
 
@@ -30,20 +30,15 @@ package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
 /// the same node.
 final class StateFile {
     let directory: String
-    private let fsync: FsyncPolicy
     private let lock: Int32
     private(set) var writes: UInt64 = 0
     private(set) var syncs: UInt64 = 0
 
-    static let magic = Array("GRVSTAT1".utf8)
-    /// The format that also holds the votes for the topology register. A node writes it only once
-    /// all members support the register, so that an upgrade can be undone until then.
-    static let magicWithVotes = Array("GRVSTAT2".utf8)
+    static let magic = Array("GRVSTAT2".utf8)
     private static let maxSize = 4 << 20
 
-    init(directory: String, fsync: FsyncPolicy) throws(DataDirectoryError) {
+    init(directory: String) throws(DataDirectoryError) {
         self.directory = directory
-        self.fsync = fsync
         if mkdir(directory, 0o700) != 0, errno != EEXIST {
             throw DataDirectoryError.system("create", directory)
         }
@@ -71,68 +66,53 @@ final class StateFile {
         // After a downgrade, the advice for a corrupt file would make an operator delete good data.
         let format = bytes.prefix(magic.count)
         guard format.dropLast() == magic.dropLast(), let version = format.last,
-            version > magicWithVotes[magic.count - 1], version <= UInt8(ascii: "9")
+            version != magic.last, (UInt8(ascii: "1")...UInt8(ascii: "9")).contains(version)
         else { throw DataDirectoryError.corrupt(path) }
         throw DataDirectoryError(
-            description: "\(path) has the format \(String(decoding: format, as: UTF8.self)) of a"
-                + " newer release; start the node with that release")
+            description: "\(path) has the format \(String(decoding: format, as: UTF8.self)) of"
+                + " another release; start the node with that release")
     }
 
     func write(_ state: PersistedNodeState) throws(DataDirectoryError) {
         let bytes = Self.encode(state)
         // A vote that is lost in a power failure could lead to two topologies for one epoch.
-        let isSynced = fsync != .off || bytes.starts(with: Self.magicWithVotes)
         // The topology holds the hashes of passwords and tokens.
         syncs += try DurableFile.replaceUsingReserve(
-            directory, "state", with: bytes, mode: 0o600, isSynced: isSynced)
+            directory, "state", with: bytes, mode: 0o600, isSynced: true)
         writes += 1
     }
 
-    /// Encodes the file: magic bytes, SHA-256 of the body, node ID, boot epoch, the votes if the
-    /// format has them, and the topology in its wire format.
+    /// Encodes the file: magic bytes, SHA-256 of the body, node ID, boot epoch, the votes, and
+    /// the topology in its wire format.
     static func encode(_ state: PersistedNodeState) -> [UInt8] {
         var body = ByteWriter(capacity: 8192)
         body.write(state.id.high)
         body.write(state.id.low)
         body.write(state.bootEpoch)
-        let hasVotes =
-            state.topology?.isVersion7 == false || state.votes ?? RegisterVotes() != RegisterVotes()
-        if hasVotes {
-            let votes = state.votes?.encoded() ?? []
-            body.write(UInt8(state.isTopologyVerified ? 1 : 0))
-            body.write(UInt32(votes.count))
-            body.write(raw: votes)
-        }
+        let votes = state.votes?.encoded() ?? []
+        body.write(UInt8(state.isTopologyVerified ? 1 : 0))
+        body.write(UInt32(votes.count))
+        body.write(raw: votes)
         if let topology = state.topology { body.write(raw: Response.topology(topology).encoded()) }
-        return (hasVotes ? magicWithVotes : magic) + SHA256.digest(of: body.bytes) + body.bytes
+        return magic + SHA256.digest(of: body.bytes) + body.bytes
     }
 
     static func decode(_ bytes: [UInt8]) -> PersistedNodeState? {
-        let hasVotes = bytes.starts(with: magicWithVotes)
-        guard bytes.count >= magic.count + 32 + 24, hasVotes || bytes.starts(with: magic) else {
-            return nil
-        }
+        guard bytes.count >= magic.count + 32 + 24, bytes.starts(with: magic) else { return nil }
         let body = Array(bytes[(magic.count + 32)...])
         guard bytes[magic.count..<magic.count + 32].elementsEqual(SHA256.digest(of: body)) else {
             return nil
         }
         var reader = ByteReader(body)
         guard let high = reader.readUInt64(), let low = reader.readUInt64(),
-            let bootEpoch = reader.readUInt64(), bootEpoch <= Int64.max
+            let bootEpoch = reader.readUInt64(), bootEpoch <= Int64.max,
+            let flag = reader.readUInt8(), let count = reader.readUInt32(),
+            let votes = reader.read(count: Int(count))
         else { return nil }
         var state = PersistedNodeState(id: NodeID(high: high, low: low), bootEpoch: bootEpoch)
-        // The older format does not say whether votes were lost, so the node reads the register.
-        state.isTopologyVerified = true
-        if hasVotes {
-            guard let flag = reader.readUInt8(), let count = reader.readUInt32(),
-                let votes = reader.read(count: Int(count))
-            else { return nil }
-            state.votes = votes.withUnsafeBytes(RegisterVotes.init(decoding:))
-            state.isTopologyVerified = flag == 1
-        }
-        guard reader.remaining > 0 else {
-            return PersistedNodeState(id: state.id, bootEpoch: bootEpoch)
-        }
+        guard reader.remaining > 0 else { return state }
+        state.votes = votes.withUnsafeBytes(RegisterVotes.init(decoding:))
+        state.isTopologyVerified = flag == 1
         let response = body.suffix(reader.remaining).withUnsafeBytes { try? Response(decoding: $0) }
         guard case .topology(let topology)? = response else { return nil }
         state.topology = topology

@@ -16,7 +16,6 @@ extension WriteAheadLog {
     func read(
         memory: Int?, _ log: (LogEvent) -> Void
     ) throws(DataDirectoryError) -> PersistedLogContents? {
-        try renameLegacyCheckpoint()
         var serials = try DurableFile.names(in: directory).compactMap(SegmentFileFormat.serial)
         guard !serials.isEmpty else { return nil }
         let checkpoint = try readCheckpoint(log)
@@ -94,15 +93,6 @@ extension WriteAheadLog {
             segments: segments, checkpoint: checkpoint,
             isIntact: isIntact && expected != nil && missing.isEmpty && !isTruncated,
             mayLackUnsyncedRecords: !isClean && (expected == nil || hasRebooted))
-    }
-
-    /// Renames the checkpoint of an older data directory, in which the file is called `marks`. If
-    /// there is a checkpoint already, that file is out of date and is deleted.
-    private func renameLegacyCheckpoint() throws(DataDirectoryError) {
-        let (old, new) = ("\(directory)/marks", "\(directory)/\(Self.checkpointFileName)")
-        guard access(old, F_OK) == 0 else { return }
-        let result = access(new, F_OK) == 0 ? unlink(old) : rename(old, new)
-        guard result == 0 else { throw DataDirectoryError.system("replace", old) }
     }
 
     /// Returns the serial numbers of the files that the previous boot left, or nil if they are

@@ -77,7 +77,7 @@ struct ClusterSettingList {
     }
 
     var text: String {
-        let note = version == 0 ? ": each node follows its flags until all are upgraded" : ""
+        let note = version == 0 ? ": each node follows its flags until all have reported" : ""
         return "settings version \(version)\(note)\n"
             + TextTable.text(values.map { [$0.name, $0.value] }, leftAligned: 2)
     }

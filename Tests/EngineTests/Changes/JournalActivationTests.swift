@@ -44,15 +44,15 @@ struct JournalActivationTests {
         #expect(reader.subscribe(as: 2)?.reached.journal != first)
     }
 
-    @Test("a link that comes up activates a peer of version 8", arguments: [7, 8] as [UInt16])
-    func linkUp(version: UInt16) {
+    @Test("a link that comes up activates the peer")
+    func linkUp() {
         let reader = JournalReader()
         let (owner, peer) = (reader.owner, reader.cluster.nodes[1].node.id)
         owner.node.handle(.linkDown(peer), at: owner.now)
         reader.subscribe()
-        owner.node.handle(.linkUp(peer, protocolVersion: version), at: owner.now)
+        owner.node.handle(.linkUp(peer), at: owner.now)
         _ = reader.cluster.exchange()
-        #expect(active(reader.cluster)[1] == (version == 8))
+        #expect(active(reader.cluster)[1])
     }
 
     @Test("a journal starts only when the node knows the cluster time")

@@ -118,9 +118,9 @@ final class FeedCluster {
         setLinks(of: index) { .linkDown($0) }
     }
 
-    func reconnect(_ index: Int, protocolVersion: UInt16 = ProtocolVersion.supported.upperBound) {
+    func reconnect(_ index: Int) {
         cluster.isolated.remove(index)
-        setLinks(of: index) { .linkUp($0, protocolVersion: protocolVersion) }
+        setLinks(of: index) { .linkUp($0) }
     }
 
     /// Discards a node's journal and keeps its records, as a restart with a data directory does.

@@ -125,18 +125,6 @@ struct FeedFaultTests {
         #expect(resumed.lines == ["set b"] && resumed.batches.last?.missingPartitions == 0)
     }
 
-    @Test("a member that returns with an older release is not asked for its journal")
-    func downgradedMember() {
-        let feed = FeedCluster()
-        let reader = feed.open()
-        feed.disconnect(2)
-        feed.reconnect(2, protocolVersion: 7)
-        feed.set("a", "v")
-        feed.run(for: .milliseconds(200))
-        #expect(feed.nodes[2].samples["journal_subscriptions"] == "0")
-        #expect(reader.lines == ["set a"] && reader.isCaughtUp)
-    }
-
     @Test("a gap is delayed while a cut-off owner may be a witness")
     func cutOffWitness() {
         let feed = FeedCluster(owners: [1, 2])

@@ -33,13 +33,6 @@ struct TopologyChangeTests {
         expectRefusal(change, in: .healthy(members: 3), .badRequest, reason)
     }
 
-    @Test("nothing changes while a member may run an older release")
-    func outdated() {
-        var view = ClusterView.healthy(members: 3).offering(4)
-        view.outdated = [ClusterView.member(2)]
-        expectRefusal(.join, in: view, .badRequest, "n2 may run an older release")
-    }
-
     @Test(
         "a second plan is refused",
         arguments: [TopologyChange.join, .leave(["n1"]), .set(name: "replicas", value: "2")])

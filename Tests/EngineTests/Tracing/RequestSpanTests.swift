@@ -156,13 +156,4 @@ struct RequestSpanTests {
         let spans = test.takeSpans()
         #expect(spans.map(\.node) == [0, 0, 0, 0, 0, 2] && test.openCount == 0)
     }
-
-    @Test("a peer with protocol version 7 gets no context")
-    func oldPeer() {
-        let test = TracedCluster()
-        test.nodes[0].node.context.peers.all[0].protocolVersion = 7
-        #expect(test.cluster.call([["SET", "k", "v"]]).reply == "+OK\r\n")
-        let expected = ["SET@0"] + Self.fanOut("SET@0", "replica/write", to: [2])
-        #expect(test.takeSpans().paths == expected && test.openCount == 0)
-    }
 }

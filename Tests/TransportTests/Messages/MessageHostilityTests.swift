@@ -70,9 +70,12 @@ struct MessageHostilityTests {
 
     @Test("a topology with an owner that is not a member is rejected")
     func unknownOwner() throws {
-        var bytes = Response.topology(MessageCorpus.topology(members: 2, replicas: 1)).encoded()
+        let topology = MessageCorpus.topology(members: 2, replicas: 1)
+        var bytes = Response.topology(topology).encoded()
         #expect(MessageKind.response.reencoded(bytes) != nil)
-        bytes[bytes.count - 1] = 1
+        let table: [UInt8] = topology.owners.indexes.flatMap { [UInt8($0), 0] }
+        let range = try #require(bytes.firstRange(of: table))
+        bytes[range.upperBound - 1] = 1
         #expect(MessageKind.response.reencoded(bytes) == nil)
     }
 

@@ -87,14 +87,7 @@ struct TopologyCodecTests {
         return topology
     }
 
-    @Test("a topology keeps the six fields of protocol version 7 unless it needs more")
-    func version7() throws {
-        let bytes = Self.encode(Self.base)
-        #expect(bytes.first == 0x96)
-        #expect(try Self.decode(bytes) == Self.base)
-    }
-
-    @Test("each addition of protocol version 8 round-trips and changes the digest")
+    @Test("processes, settings and moves round-trip and change the digest")
     func roundTrip() throws {
         let partition = Partition(number: 1)
         let move = PartitionMove(source: Self.base.owners(of: partition).first, destination: nil)

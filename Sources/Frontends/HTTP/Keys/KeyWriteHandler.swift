@@ -29,7 +29,9 @@ struct KeyWriteHandler: HTTPHandler {
         let access: KeyAccess = isConditional ? .readWrite : .write
         try call.authorize(
             Operation(isDelete ? .delete : .set, keys: [(request.key.bytes, access)]), &node)
-        if isConditional { try checkConditionalWrite(node) }
+        if isConditional, request.level == .all {
+            throw .badRequest("a conditional write is decided by a quorum, so it cannot use ALL")
+        }
         guard !isDelete else { return }
         guard call.request.header("content-range") == nil else {
             throw .badRequest("a PUT replaces the whole value, so it cannot have a Content-Range")
@@ -119,17 +121,6 @@ struct KeyWriteHandler: HTTPHandler {
             return (version, replies.first == .integer(1))
         default: throw HTTPProblem(unexpected: response)
         }
-    }
-
-    private func checkConditionalWrite(_ node: borrowing Node) throws(HTTPProblem) {
-        guard request.level != .all else {
-            throw .badRequest("a conditional write is decided by a quorum, so it cannot use ALL")
-        }
-        guard let topology = node.topology, topology.settings.version == 0,
-            topology.members.count > 1
-        else { return }
-        let text = "conditional writes work once all members are upgraded and running"
-        throw HTTPProblem(Failure(.notReady, text + "; nothing was written"))
     }
 
     private func unmetPrecondition(_ node: inout Node) -> HTTPProblem {

@@ -187,10 +187,6 @@ enum WriteOutcome {
 
     /// Returns the failure for the Redis error of a command.
     private static func failure(ofCommand text: String) -> Failure {
-        // Protocol version 7 does not know the precondition.
-        guard text != "ERR syntax error" else {
-            return Failure(.notEnabled, "conditional writes work once all members are upgraded")
-        }
         let isTooLarge = text.split(separator: " ").contains("(max-value-size);")
         let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
         return Failure(isTooLarge ? .tooLarge : .badRequest, message)

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
-        // Protocol version 7 knows only the forms with 17 and 18 elements.
+        // The last three fields are omitted if they have their default values.
         let isExtended = query.consistency != .one || query.partitions != nil
         writeArray(count: isExtended ? 20 : query.database == nil ? 17 : 18)
         write(query.pattern)

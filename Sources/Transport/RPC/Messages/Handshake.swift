@@ -2,14 +2,7 @@ package import GrepvineDistCore
 
 /// The RPC protocol versions that this build supports.
 package enum ProtocolVersion {
-    /// The supported versions. Versions before 7 store chunks under other keys.
-    package static let supported: ClosedRange<UInt16> = 7...8
-
-    /// The first version that can change a cluster's members and settings.
-    package static let rebalancing: UInt16 = 8
-
-    /// The first version with batch frames for forwarded commands and Paxos rounds.
-    package static let paxosBatches: UInt16 = 8
+    package static let supported: ClosedRange<UInt16> = 8...8
 
     /// Returns the highest version in both ranges, or nil if the ranges do not overlap.
     package static func common(
@@ -51,7 +44,7 @@ package struct HandshakeHello: Hashable, Sendable {
     package var bootEpoch: UInt64
     /// The node name, or the name under which a client appears in logs.
     package var name: String
-    /// A client's token or password. A node of protocol version 7 cannot decode a hello with them.
+    /// A client's token or password.
     package var credentials: Credentials?
     /// The address at which peers reach a node; nil for clients.
     package var address: Address?
@@ -85,8 +78,7 @@ package struct HandshakeWelcome: Hashable, Sendable {
     /// The node's topology epoch, or 0 if it has no topology.
     package var epoch: UInt64
     /// Whether the node neither evicts values nor spills them to disk. If so, it does not need to
-    /// see reads to track which keys are in use, and a client may read from any replica. False
-    /// before protocol version 6.
+    /// see reads to track which keys are in use, and a client may read from any replica.
     package var keepsAllInMemory = false
 
     package init(

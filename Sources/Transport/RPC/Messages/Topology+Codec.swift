@@ -1,10 +1,8 @@
 package import GrepvineDistCore
 
 extension MsgpackWriter {
-    /// Writes a topology as six fields if protocol version 7 can express it, and otherwise as ten.
     package mutating func write(_ topology: Topology) {
-        let isVersion7 = topology.isVersion7
-        writeArray(count: isVersion7 ? 6 : 10)
+        writeArray(count: 10)
         write(topology.cluster)
         write(topology.clusterID)
         write(topology.epoch)
@@ -12,7 +10,6 @@ extension MsgpackWriter {
         writeArray(count: topology.members.count)
         for member in topology.members { write(member) }
         write(binary: PackedUInt16.encode(topology.owners.indexes))
-        guard !isVersion7 else { return }
         write(binary: PackedUInt16.encode(topology.owners.lengths))
         writeArray(count: topology.members.count)
         for member in topology.members { write(member.process) }
@@ -37,20 +34,15 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readTopology() throws(MsgpackError) -> Topology {
-        let count = try readArrayCount()
-        guard count == 6 || count == 10 else { throw .invalid("an array of 6 or 10 elements") }
+        try enterArray(10)
         let (cluster, clusterID) = (try readString(), try readNodeID())
         let (epoch, replicas) = (try readUInt(), try readCount())
         var members = try readList { (reader) throws(MsgpackError) in try reader.readMember() }
         let indexes = try readPackedNumbers()
-        var owners = OwnerTable(uniform: indexes)
-        var (rebalance, settings) = (RebalanceState(), ClusterSettings())
-        if count == 10 {
-            owners = OwnerTable(indexes: indexes, lengths: try readPackedNumbers())
-            try enterArray(members.count)
-            for index in members.indices { members[index].process = try readString() }
-            (rebalance, settings) = (try readRebalanceState(), try readClusterSettings())
-        }
+        let owners = OwnerTable(indexes: indexes, lengths: try readPackedNumbers())
+        try enterArray(members.count)
+        for index in members.indices { members[index].process = try readString() }
+        let (rebalance, settings) = (try readRebalanceState(), try readClusterSettings())
         // Each of these is incremented later.
         let counters: [UInt64] = [epoch, settings.version] + members.map(\.bootEpoch)
         guard counters.allSatisfy({ $0 <= Int64.max }) else { throw .invalid("63-bit epochs") }
