@@ -35,6 +35,37 @@ struct MessageTests {
         }
     }
 
+    @Test(
+        "an extensible message skips an appended field",
+        arguments: [
+            "merkleCompare", "merkleCompareReply", "sketch", "sketchReply", "fetch", "offer",
+            "behind", "rebalanceReport", "statusQuery", "spaceReply", "journalCredit",
+            "journalProbe", "journalActivation",
+        ])
+    func appendedField(_ name: String) throws {
+        let kind = try #require(MessageKind.all.first { $0.name == name })
+        for sample in kind.samples {
+            let extended: [UInt8] = sample + [1, 2, 3]
+            let reencoded = extended.withUnsafeBytes { kind.recode($0) }
+            #expect(reencoded == sample)
+        }
+    }
+
+    @Test("a message of a fixed size skips an appended field, unless it deletes data")
+    func appendedToFixedSize() {
+        func skips(_ type: (some DecodablePeerMessage).Type, size: Int) -> Bool {
+            let body = [UInt8](repeating: 0, count: size)
+            let extended: [UInt8] = body + [1, 2, 3]
+            return extended.withUnsafeBytes { type.init(decoding: $0)?.encoded() } == body
+        }
+        #expect(skips(GrepCancelMessage.self, size: 0))
+        #expect(skips(GrepNextMessage.self, size: 8))
+        #expect(skips(PublishReplyMessage.self, size: 8))
+        #expect(skips(ClockReplyMessage.self, size: 24))
+        #expect(!skips(FlushMessage.self, size: 8))
+        #expect(!skips(HorizonProposeMessage.self, size: 10))
+    }
+
     @Test("a truncated message never decodes as the complete message", arguments: MessageKind.all)
     func prefixes(_ kind: MessageKind) {
         for sample in kind.samples {

@@ -23,7 +23,7 @@ struct ReplicaBehindMessage: DecodablePeerMessage, Equatable {
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard body.count == 144, let owner = reader.readNodeID(),
+        guard let owner = reader.readNodeID(),
             let partitions = PartitionSet(reading: &reader)
         else { return nil }
         self.init(owner, partitions)

@@ -54,7 +54,6 @@ enum AntiEntropyFetchMessage: DecodablePeerMessage, Equatable {
             self = .ended(result)
         default: return nil
         }
-        guard reader.remaining == 0 else { return nil }
     }
 }
 
@@ -134,7 +133,7 @@ struct AntiEntropyOfferMessage: DecodablePeerMessage, Equatable {
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard let entryIDs = reader.readEntryIDs(), reader.remaining == 0 else { return nil }
+        guard let entryIDs = reader.readEntryIDs() else { return nil }
         self.init(entryIDs)
     }
 }

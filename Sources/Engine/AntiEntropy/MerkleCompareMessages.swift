@@ -51,11 +51,11 @@ struct MerkleCompareMessage: DecodablePeerMessage, Equatable {
         self.salt = salt
         switch kind {
         case 0:
-            guard let hash = reader.readUInt64(), reader.remaining == 0 else { return nil }
+            guard let hash = reader.readUInt64() else { return nil }
             content = .root(hash)
         case 1:
             guard let count = reader.readUInt16(), Int(count) <= Partition.count,
-                reader.remaining == Int(count) * 10
+                reader.remaining >= Int(count) * 10
             else { return nil }
             var leaves: [Leaf] = []
             for _ in 0..<count {
@@ -108,7 +108,6 @@ enum MerkleCompareReplyMessage: DecodablePeerMessage, Equatable {
             self = .differing(partitions)
         default: return nil
         }
-        guard reader.remaining == 0 else { return nil }
     }
 }
 

@@ -59,7 +59,6 @@ enum SketchMessage: DecodablePeerMessage, Equatable {
             self = .more(count)
         default: return nil
         }
-        guard reader.remaining == 0 else { return nil }
     }
 }
 
@@ -115,7 +114,6 @@ enum SketchReplyMessage: DecodablePeerMessage, Equatable {
         case 4: self = .unavailable
         default: return nil
         }
-        guard reader.remaining == 0 else { return nil }
     }
 }
 

@@ -50,7 +50,7 @@ extension JournalCreditMessage: DecodablePeerMessage {
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 8 else { return nil }
+        guard body.count >= 8 else { return nil }
         self.init(batch: body.word(at: 0))
     }
 }
@@ -70,7 +70,7 @@ extension JournalActivationMessage: DecodablePeerMessage {
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard let milliseconds = reader.readUInt32(), reader.remaining == 0 else { return nil }
+        guard let milliseconds = reader.readUInt32() else { return nil }
         self.init(remaining: .milliseconds(Int(milliseconds)))
     }
 }
@@ -246,8 +246,7 @@ extension JournalProbeMessage: DecodablePeerMessage {
 
     init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        guard let partitions = PartitionSet(reading: &reader), let time = reader.readInstant(),
-            reader.remaining == 0
+        guard let partitions = PartitionSet(reading: &reader), let time = reader.readInstant()
         else { return nil }
         self.init(partitions: partitions, enteredAt: time)
     }

@@ -217,7 +217,7 @@ struct GrepNextMessage: DecodablePeerMessage {
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 8 else { return nil }
+        guard body.count >= 8 else { return nil }
         batch = body.word(at: 0)
     }
 }

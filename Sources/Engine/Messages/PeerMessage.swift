@@ -7,7 +7,8 @@ import GrepvineTransport
 protocol DecodablePeerMessage {
     static var kind: PeerMessageKind { get }
 
-    /// Decodes a frame body; nil if it is malformed.
+    /// Decodes a frame body; nil if it is malformed. Bytes after the last field are skipped where
+    /// that is safe, so that a later release can append fields (design decision 0124).
     init?(decoding body: UnsafeRawBufferPointer)
 
     func encoded() -> [UInt8]
@@ -19,10 +20,7 @@ protocol EmptyMessage: DecodablePeerMessage {
 }
 
 extension EmptyMessage {
-    init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.isEmpty else { return nil }
-        self.init()
-    }
+    init?(decoding body: UnsafeRawBufferPointer) { self.init() }
 
     func encoded() -> [UInt8] { [] }
 }

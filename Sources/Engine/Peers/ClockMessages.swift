@@ -25,7 +25,7 @@ struct ClockReplyMessage: DecodablePeerMessage, Equatable {
     init(_ reading: ClusterTime.ClockReading) { self.reading = reading }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == Self.size, body.word(at: 8) <= 1 else { return nil }
+        guard body.count >= Self.size, body.word(at: 8) <= 1 else { return nil }
         let times = [0, 16].map { WallTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
         reading = ClusterTime.ClockReading(
             wall: times[0], clusterTime: body.word(at: 8) == 1 ? times[1] : nil)

@@ -45,7 +45,7 @@ struct PublishReplyMessage: DecodablePeerMessage, Equatable {
     init(_ count: Int) { self.count = count }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 8, body.word(at: 0) <= ByteReader.maxCount else { return nil }
+        guard body.count >= 8, body.word(at: 0) <= ByteReader.maxCount else { return nil }
         count = Int(body.word(at: 0))
     }
 }

@@ -58,7 +58,7 @@ struct RebalanceReport: DecodablePeerMessage, Equatable {
             let capacity = readCount(), let receivedBytes = readCount(),
             let copied = PartitionSet(reading: &reader),
             let caughtUp = PartitionSet(reading: &reader),
-            let recovering = PartitionSet(reading: &reader), reader.remaining == 0
+            let recovering = PartitionSet(reading: &reader)
         else { return nil }
         (self.flags, self.epoch, self.settingsVersion) = (
             Flags(rawValue: flags), epoch, settingsVersion

@@ -57,7 +57,7 @@ struct StatusQueryMessage: DecodablePeerMessage {
     init(report: StatusQueries.Report) { self.report = report }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 1, let report = StatusQueries.Report(rawValue: body[0]) else {
+        guard body.count >= 1, let report = StatusQueries.Report(rawValue: body[0]) else {
             return nil
         }
         self.report = report

@@ -22,7 +22,7 @@ struct SpaceReplyMessage: DecodablePeerMessage, Equatable {
     }
 
     init?(decoding body: UnsafeRawBufferPointer) {
-        guard body.count == 16, let memory = Int(exactly: body.word(at: 0)),
+        guard body.count >= 16, let memory = Int(exactly: body.word(at: 0)),
             let log = Int(exactly: body.word(at: 8))
         else { return nil }
         free = ReplicaSpace(memory: memory, log: log)

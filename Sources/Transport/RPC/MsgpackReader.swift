@@ -159,10 +159,12 @@ package struct MsgpackReader: ~Copyable {
 
     /// Reads an array header and returns the element count. Validation guarantees that all elements
     /// are present and within the value limit.
-    package mutating func readArrayCount() throws(MsgpackError) -> Int {
+    ///
+    /// - Parameter limit: Elements beyond this number are skipped, and are not counted.
+    package mutating func readArrayCount(upTo limit: Int = .max) throws(MsgpackError) -> Int {
         let object = try peek()
         guard object.type == MSGPACK_OBJECT_ARRAY else { throw .mismatch(expected: .array) }
-        let count = Int(object.via.array.size)
+        let count = min(Int(object.via.array.size), limit)
         enter(object, count)
         return count
     }

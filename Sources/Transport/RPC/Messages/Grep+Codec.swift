@@ -96,7 +96,7 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readGrepQuery() throws(MsgpackError) -> GrepQuery {
-        let count = try readArrayCount()
+        let count = try readArrayCount(upTo: 20)
         guard count == 17 || count == 18 || count == 20 else {
             throw .invalid("an array of 17, 18 or 20 elements")
         }

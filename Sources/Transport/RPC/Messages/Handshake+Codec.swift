@@ -25,8 +25,8 @@ extension HandshakeHello {
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            let count = try reader.readArrayCount()
-            guard (8...10).contains(count) else { throw .invalid("a hello with 8 to 10 fields") }
+            let count = try reader.readArrayCount(upTo: 10)
+            guard count >= 8 else { throw .invalid("a hello with at least 8 fields") }
             let lowest = try reader.readUInt16()
             let highest = try reader.readUInt16()
             guard lowest <= highest else { throw .invalid("a range of protocol versions") }
@@ -38,14 +38,14 @@ extension HandshakeHello {
                 clusterID: try reader.readOptionalNodeID(),
                 node: try reader.readOptionalNodeID(), bootEpoch: try reader.readUInt(),
                 name: try reader.readString())
-            guard count > 8 else { return hello }
-            let isAnonymous = count == 10 ? try reader.readNilIfPresent() : false
-            if !isAnonymous {
+            if count > 8, try !reader.readNilIfPresent() {
                 try reader.enterArray(2)
                 let user = try reader.readNilIfPresent() ? nil : try reader.readString()
                 hello.credentials = Credentials(user: user, secret: try reader.readBytes())
             }
-            if count == 10 { hello.address = try reader.readAddress() }
+            if count > 9, try !reader.readNilIfPresent() {
+                hello.address = try reader.readAddress()
+            }
             return hello
         }
     }
@@ -67,9 +67,7 @@ extension HandshakeWelcome {
 
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         self = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
-            guard try reader.readArrayCount() == 7 else {
-                throw .invalid("a handshake reply with 7 fields")
-            }
+            try reader.enterArray(7)
             var welcome = HandshakeWelcome(
                 protocolVersion: try reader.readUInt16(), cluster: try reader.readString(),
                 clusterID: try reader.readOptionalNodeID(), node: try reader.readNodeID(),

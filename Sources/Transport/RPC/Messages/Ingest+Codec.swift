@@ -72,7 +72,7 @@ extension MsgpackReader {
     }
 
     mutating func readIngestResult() throws(MsgpackError) -> IngestResult {
-        let count = try readArrayCount()
+        let count = try readArrayCount(upTo: 5)
         guard count == 3 || count == 5 else { throw .invalid("an array of 3 or 5 elements") }
         var result = IngestResult(
             stored: try readCount(), rejected: try readCount(),
@@ -84,7 +84,7 @@ extension MsgpackReader {
             })
         guard count == 5 else { return result }
         result.unconfirmed = try readCount()
-        result.failure = try readFailure()
+        if try !readNilIfPresent() { result.failure = try readFailure() }
         return result
     }
 }

@@ -30,7 +30,7 @@ extension JobIndex {
     package init(decoding bytes: UnsafeRawBufferPointer) throws(MsgpackError) {
         let entries = try decodeMessage(bytes) { (reader) throws(MsgpackError) in
             try reader.readList { (reader) throws(MsgpackError) in
-                try reader.enterArray(4)
+                try reader.enterArray(exactly: 4)
                 return Entry(
                     id: try reader.readString(), owner: try reader.readString(),
                     time: try reader.readTime(), isFinished: try reader.readBool())
@@ -125,7 +125,7 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     mutating func readJob() throws(MsgpackError) -> Job {
-        try enterArray(12)
+        try enterArray(exactly: 12)
         let (id, specification) = (try readString(), try readJobSpecification())
         var owner = JobOwner(name: try readString(), generation: try readOptionalUInt())
         owner.epoch = try readUInt()
@@ -144,7 +144,7 @@ extension MsgpackReader {
     }
 
     mutating func readJobSpecification() throws(MsgpackError) -> JobSpecification {
-        try enterArray(5)
+        try enterArray(exactly: 5)
         switch try readUInt() {
         case 1:
             let query = try readGrepQuery()
@@ -164,7 +164,7 @@ extension MsgpackReader {
     }
 
     mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
-        try enterArray(4)
+        try enterArray(exactly: 4)
         return JobCounts(
             applied: try readCount(), skipped: try readCount(), rejected: try readCount(),
             lines: try readCount())
@@ -172,7 +172,7 @@ extension MsgpackReader {
 
     mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
         let errors = try readList { (reader) throws(MsgpackError) in
-            try reader.enterArray(4)
+            try reader.enterArray(exactly: 4)
             return JobError(
                 worker: try reader.readString(), code: try reader.readString(),
                 message: try reader.readString(), count: try reader.readCount())
@@ -190,7 +190,7 @@ extension MsgpackReader {
     }
 
     private mutating func readJobPart() throws(MsgpackError) -> JobPart {
-        try enterArray(10)
+        try enterArray(exactly: 10)
         let start = try readCount()
         var part = JobPart(range: start..<start + (try readCount()))
         part.cursor = try readCount()
@@ -208,7 +208,7 @@ extension MsgpackReader {
         if try readNilIfPresent() { return nil }
         return KeyScope(
             try readList { (reader) throws(MsgpackError) in
-                try reader.enterArray(2)
+                try reader.enterArray(exactly: 2)
                 return KeyScope.Entry(
                     pattern: KeyPattern(try reader.readBytes()),
                     databases: DatabaseSet(rawValue: try reader.readUInt16()))

@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 
-/// Encodes the field types shared by RPC messages. Every message is a fixed-length msgpack array.
+/// Encodes the field types shared by RPC messages. Every message is a msgpack array.
 /// An absent optional field is nil, and a pair is a two-element array.
 extension MsgpackWriter {
     package mutating func write(_ id: NodeID) { writePair(id.high, id.low) }
@@ -79,8 +79,16 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    /// Reads an array header and throws unless the array has exactly `count` elements.
+    /// Begins to read the first `count` fields of an array. Further fields, which a later release
+    /// may append, are skipped (design decision 0124).
     package mutating func enterArray(_ count: Int) throws(MsgpackError) {
+        guard try readArrayCount(upTo: count) == count else {
+            throw .invalid("an array of at least \(count) elements")
+        }
+    }
+
+    /// Begins to read an array that a node stores or passes on, and so must understand completely.
+    mutating func enterArray(exactly count: Int) throws(MsgpackError) {
         guard try readArrayCount() == count else { throw .invalid("an array of \(count) elements") }
     }
 

@@ -20,7 +20,7 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readNodeCondition() throws(MsgpackError) -> NodeHealth {
-        let count = try readArrayCount()
+        let count = try readArrayCount(upTo: 11)
         guard count == 7 || count == 11 else { throw .invalid("an array of 7 or 11 elements") }
         var condition = NodeHealth()
         if try !readNilIfPresent() { condition.problem = try readString() }

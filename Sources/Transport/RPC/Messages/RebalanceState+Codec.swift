@@ -53,10 +53,10 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     mutating func readRebalanceState() throws(MsgpackError) -> RebalanceState {
-        try enterArray(4)
+        try enterArray(exactly: 4)
         var state = RebalanceState()
         for _ in 0..<(try readArrayCount()) {
-            try enterArray(3)
+            try enterArray(exactly: 3)
             let partition = try readPartitionNumber()
             state.moves[partition] = PartitionMove(
                 source: try readOptionalNodeID(), destination: try readOptionalNodeID())
@@ -64,7 +64,7 @@ extension MsgpackReader {
         state.changedAt = try readList { (reader) throws(MsgpackError) in try reader.readUInt() }
         if try !readNilIfPresent() { state.plan = try readRebalancePlan() }
         for _ in 0..<(try readArrayCount()) {
-            try enterArray(2)
+            try enterArray(exactly: 2)
             let partition = try readPartitionNumber()
             state.staleOwners[partition] = try readCount()
         }
@@ -78,7 +78,7 @@ extension MsgpackReader {
     }
 
     private mutating func readRebalancePlan() throws(MsgpackError) -> RebalancePlan {
-        try enterArray(10)
+        try enterArray(exactly: 10)
         return RebalancePlan(
             target: try readOwnerTable(), origin: try readOwnerTable(),
             originReplicas: try readCount(), originWeights: try readPackedNumbers(),
@@ -105,7 +105,7 @@ extension MsgpackReader {
     private mutating func readStringPairs() throws(MsgpackError) -> [String: String] {
         var map: [String: String] = [:]
         for _ in 0..<(try readArrayCount()) {
-            try enterArray(2)
+            try enterArray(exactly: 2)
             let name = try readString()
             map[name] = try readString()
         }

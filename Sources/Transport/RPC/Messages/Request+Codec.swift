@@ -155,8 +155,8 @@ extension Request {
         guard let opcode = Opcode(rawValue: try reader.readUInt8()) else {
             throw .invalid("a request opcode")
         }
-        guard count == opcode.elementCount else {
-            throw .invalid("an array of \(opcode.elementCount) elements")
+        guard count >= opcode.elementCount else {
+            throw .invalid("an array of at least \(opcode.elementCount) elements")
         }
         switch opcode {
         case .get:
@@ -208,6 +208,7 @@ extension Request {
         case .access: self = .access(try reader.readAccessRequest())
         case .stopCheck: self = .stopCheck(try reader.readStrings())
         }
+        for _ in opcode.elementCount..<count { try reader.skip() }
     }
 
     private static func readSet(from reader: inout MsgpackReader) throws(MsgpackError) -> Request {

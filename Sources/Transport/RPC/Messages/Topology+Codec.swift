@@ -34,13 +34,13 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     package mutating func readTopology() throws(MsgpackError) -> Topology {
-        try enterArray(10)
+        try enterArray(exactly: 10)
         let (cluster, clusterID) = (try readString(), try readNodeID())
         let (epoch, replicas) = (try readUInt(), try readCount())
         var members = try readList { (reader) throws(MsgpackError) in try reader.readMember() }
         let indexes = try readPackedNumbers()
         let owners = OwnerTable(indexes: indexes, lengths: try readPackedNumbers())
-        try enterArray(members.count)
+        try enterArray(exactly: members.count)
         for index in members.indices { members[index].process = try readString() }
         let (rebalance, settings) = (try readRebalanceState(), try readClusterSettings())
         // Each of these is incremented later.
@@ -56,7 +56,7 @@ extension MsgpackReader {
     }
 
     package mutating func readMember() throws(MsgpackError) -> Member {
-        try enterArray(10)
+        try enterArray(exactly: 10)
         return Member(
             id: try readNodeID(), name: try readString(), address: try readAddress(),
             respPort: try readUInt16(), httpPort: try readUInt16(), bootEpoch: try readUInt(),

@@ -1,0 +1,64 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@Suite("Fields that a later release appends")
+struct AppendedFieldTests {
+    /// Appends a nested value to the array that starts at `offset` and ends with the message.
+    ///
+    /// - Parameter fields: The array is first filled up to this length with nil.
+    private func extended(_ message: [UInt8], at offset: Int = 0, fields: Int = 0) -> [UInt8] {
+        let isLong = message[offset] == 0xdc
+        let count = Int(isLong ? message[offset + 2] : message[offset] - 0x90)
+        var bytes = message
+        bytes.replaceSubrange(
+            offset..<offset + (isLong ? 3 : 1), with: [0xdc, 0, UInt8(max(count, fields) + 1)])
+        bytes += [UInt8](repeating: 0xc0, count: max(0, fields - count))
+        return bytes + [0x92, 0x01, 0x90]
+    }
+
+    @Test("every message skips an appended field", arguments: MessageKind.allCases)
+    func messages(_ kind: MessageKind) {
+        for message in kind.corpus {
+            #expect(kind.reencoded(extended(message, fields: kind == .hello ? 10 : 0)) == message)
+        }
+    }
+
+    @Test("the content of a response skips an appended field, unless it is a topology")
+    func responses() {
+        var failed = IngestResult(stored: 2)
+        failed.failure = Failure(.overloaded, "the node is full")
+        for response in MessageCorpus.responses + [.ingested(failed)] {
+            let message = response.encoded()
+            var expected: [UInt8]? = message
+            switch response {
+            case .entry(nil), .tracked(nil), .members, .settings, .prefixRule, .stopCheck: continue
+            case .health(let health) where health.activity == nil: continue
+            case .ingested(let result) where result.failure == nil: continue
+            case .topology: expected = nil
+            default: break
+            }
+            #expect(MessageKind.response.reencoded(extended(message, at: 2)) == expected)
+        }
+    }
+
+    @Test("a query skips an appended field")
+    func queries() {
+        var query = GrepQuery("x")
+        query.consistency = .quorum
+        for request in [Request.grep(query), .changes(ChangeQuery())] {
+            let message = request.encoded()
+            #expect(MessageKind.request.reencoded(extended(message, at: 2)) == message)
+        }
+    }
+
+    @Test("reading continues after the skipped fields of a nested array")
+    func nested() throws {
+        var reader = try MsgpackReader([0x92, 0x92, 0x01, 0x91, 0x02, 0x03])
+        try reader.enterArray(2)
+        try reader.enterArray(1)
+        let numbers = [try reader.readUInt(), try reader.readUInt()]
+        try reader.finish()
+        #expect(numbers == [1, 3])
+    }
+}
