@@ -100,8 +100,8 @@ class Cluster(ProcessGroup):
         self.members = []
         self.numbers = itertools.count(1)
 
-    def add(self, count, *flags, **options):
-        """Starts nodes that join the cluster, or form it if it has no members. Does not wait."""
+    def create(self, count, *flags, **options):
+        """Returns new members, which join or form the cluster once they are passed to `launch`."""
         nodes = [
             Node(f"n{next(self.numbers)}", self.directory, *self.flags, *flags,
                  **self.options | options)
@@ -111,9 +111,12 @@ class Cluster(ProcessGroup):
                 node.command += ["--seeds", self.addresses()]
             elif count > 1:
                 node.command += ["--seeds", self.addresses(nodes), "--expect", count]
-            self.launch(node)
         self.members = self.members + nodes
         return nodes
+
+    def add(self, count, *flags, **options):
+        """Starts nodes that join the cluster, or form it if it has no members. Does not wait."""
+        return [self.launch(node) for node in self.create(count, *flags, **options)]
 
     def start(self, count, *flags, **options):
         """Adds nodes, waits until the cluster is healthy, and returns the new nodes."""

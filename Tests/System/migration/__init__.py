@@ -1,0 +1,1 @@
+"""Tests of `grepvine import --from`, with their source servers and data."""
