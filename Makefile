@@ -8,7 +8,7 @@ BENCH_FLAGS ?=
 # Directory of the grep benchmark corpus; `make corpus` creates it.
 CORPUS ?= corpus
 TEST_FLAGS ?=
-# The previous release's binary for `make upgrade-test`, which otherwise builds it, and for the
+# The previous release's binary for the upgrade test, which otherwise builds it, and for the
 # benchmarks that compare two builds.
 OLD ?=
 # `make fuzz`: the targets, the time for each, and how many run at once.
@@ -36,12 +36,12 @@ FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples ben
 
 .DEFAULT_GOAL := help
 .PHONY: help deps bench-deps build release install quick test lint format sim model fuzz \
-	check demo dist system-test dist-test deploy-test kubernetes-test docs upgrade-test bench bench-client \
-	bench-library bench-memory corpus bench-observability dashboard monitoring-test bench-grep \
+	check demo dist system-test dist-test deploy-test kubernetes-test docs bench bench-client \
+	bench-library bench-memory corpus bench-observability dashboard bench-grep \
 	bench-replicated bench-cores bench-tails bench-replication bench-disk bench-ingest \
-	bench-rebalance rebalance-test security-test http-test bench-security grep-parity \
-	migration-test library-test jobs-test tracking-test tracing-test portable-test \
-	changes-test mcp-test console-test screenshots bench-changes bench-mcp bench-documents \
+	bench-rebalance rebalance-test bench-security grep-parity \
+	library-test portable-test \
+	bench-changes bench-mcp bench-documents \
 	bench-commands clean soak
 
 help: ## list the targets
@@ -129,21 +129,13 @@ $(SYSTEM_VENV)/installed: Tests/System/requirements/base.txt Tests/System/requir
 MARK ?= $(if $(ONLY),all,unmarked)
 SELECT_unmarked = -m 'not (root or browser or slow)' --numprocesses 4 --dist loadfile --timeout 600
 SELECT_all = -m ''
+# Each name in ONLY is a folder, or a file test_NAME.py.
+SYSTEM_PATH = $(firstword $(wildcard Tests/System/$(name) Tests/System/*/test_$(name).py) \
+	Tests/System/test_$(name).py)
 system-test: release $(SYSTEM_VENV)/installed ## test real clusters with real clients; ONLY=mcp, MARK=slow
 	@GREPVINE_BINARY="$(RELEASED)/grepvine" $(SYSTEM_VENV)/bin/python -m pytest --quiet \
 		$(or $(SELECT_$(MARK)),-m '$(MARK)') $(PYTEST_FLAGS) \
-		$(or $(ONLY:%=Tests/System/test_%.py),Tests/System)
-
-upgrade-test: release ## upgrade a cluster from the previous release under load; OLD=path skips its build
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		Scripts/upgrade-test.py $(OLD)
-
-security-test: release ## check TLS, users and tokens with redis-cli, redis-py, GLIDE and curl
-	@Scripts/install-packages.sh python3-venv curl openssl
-	python3 -m venv .build/security-venv
-	.build/security-venv/bin/pip install --quiet redis==8.2.1 valkey-glide-sync==2.6.0
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		.build/security-venv/bin/python Scripts/security-test.py
+		$(or $(foreach name,$(ONLY),$(SYSTEM_PATH)),Tests/System)
 
 kubernetes-test: release ## validate deploy/kubernetes and run its pods in namespaces (needs root)
 	@Scripts/install-packages.sh python3-venv bubblewrap iproute2 procps
@@ -152,84 +144,10 @@ kubernetes-test: release ## validate deploy/kubernetes and run its pods in names
 	GREPVINE_BINARY="$(RELEASED)/grepvine" \
 		.build/kubernetes-venv/bin/python -B Scripts/kubernetes-test $(ONLY)
 
-migration-test: release ## copy real Redis and Valkey servers; ONLY=NAME selects checks
-	@Scripts/install-packages.sh python3-venv
-	Scripts/migration-test/install.sh .build/migration
-	python3 -m venv .build/migration/venv
-	.build/migration/venv/bin/pip install --quiet redis==8.2.1
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		.build/migration/venv/bin/python Scripts/migration-test $(ONLY)
-
-tracking-test: release ## check redis-py's client-side cache against three nodes
-	@Scripts/install-packages.sh python3-venv
-	python3 -m venv .build/tracking-venv
-	.build/tracking-venv/bin/pip install --quiet redis==8.2.1
-	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/tracking-venv/bin/python Scripts/tracking-test.py
-
-# Releases of the official client, one for each revision of the protocol, with what they need.
-MCP_CLIENTS := '2.4.1 fastmcp==4.2.10' 1.30.0 '1.12.4 pydantic<2.12' '1.9.4 pydantic<2.12' \
-	'1.2.0 pydantic<2.12'
-
-mcp-test: release ## check the MCP server with five releases of the official client
-	@Scripts/install-packages.sh python3-venv
-	for client in $(MCP_CLIENTS); do \
-		venv=".build/mcp-$${client%% *}-venv"; \
-		python3 -m venv $$venv && $$venv/bin/pip install --quiet mcp==$$client && \
-		GREPVINE_BINARY="$(RELEASED)/grepvine" $$venv/bin/python -B Scripts/mcp-test.py || exit; \
-	done
-
-tracing-test: release ## export spans to MLflow, to otel-tui if installed, and to failed collectors
-	@Scripts/install-packages.sh python3-venv
-	python3 -m venv .build/tracing-venv
-	.build/tracing-venv/bin/pip install --quiet mlflow==3.18.2
-	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/tracing-venv/bin/python -B Scripts/tracing-test.py
-
-http-test: release ## check the HTTP API with real programs; ONLY=NAME selects one
-	@Scripts/install-packages.sh syslog-ng-core syslog-ng-mod-http
-	@Scripts/install-packages.sh python3-venv ccache curl gcc
-	python3 -m venv .build/http-venv
-	.build/http-venv/bin/pip install --quiet schemathesis==4.32.5 sccache==0.16.0
-	GREPVINE_BINARY="$(RELEASED)/grepvine" .build/http-venv/bin/python -B Scripts/http-test $(ONLY)
-
-.build/console-venv/bin/playwright: Makefile
-	@Scripts/install-packages.sh python3-venv
-	python3 -m venv .build/console-venv
-	.build/console-venv/bin/pip install --quiet playwright==1.66.1 redis==8.2.1 pillow==13.0.0
-	@touch $@
-
-console-test: release .build/console-venv/bin/playwright ## check the web console in Chromium; ONLY=NAME
-	@Scripts/install-packages.sh chromium
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		.build/console-venv/bin/python -B Scripts/console-test.py $(ONLY)
-
-screenshots: release .build/console-venv/bin/playwright ## write the console's images in docs/images
-	@Scripts/install-packages.sh chromium fonts-inter fonts-jetbrains-mono
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		.build/console-venv/bin/python -B Scripts/console-screenshots.py
-
-.build/dashboard.json: deploy/grafana/dashboard.py deploy/grafana/panels.py Makefile
-	@Scripts/install-packages.sh python3-venv
-	python3 -m venv .build/grafana-venv
-	.build/grafana-venv/bin/pip install --quiet 'grafana-foundation-sdk==1769699379!11.6.0'
-	.build/grafana-venv/bin/python -B deploy/grafana/dashboard.py > $@.partial
-	mv $@.partial $@
-
-dashboard: .build/dashboard.json ## generate deploy/grafana/dashboard.json from panels.py
-	cp $< deploy/grafana/dashboard.json
-
-monitoring-test: release .build/dashboard.json ## check the dashboard and the alerts with a real Prometheus (3 min)
-	@cmp -s .build/dashboard.json deploy/grafana/dashboard.json || \
-		{ echo "dashboard.json differs from panels.py; run make dashboard" >&2; exit 1; }
-	Scripts/unpack-package.sh prometheus .build/prometheus
-	PATH="$(CURDIR)/.build/prometheus/usr/bin:$$PATH" GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		python3 -B Scripts/monitoring-test.py
-
-jobs-test: release ## check deletion by pattern and import under failures; DOCUMENTS=N MEGABYTES=N
-	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/jobs-test.py --documents $(or $(DOCUMENTS),1000000)
-	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/import-test.py --megabytes $(or $(MEGABYTES),1000)
-
-changes-test: release ## check followers of changes under load, kills, a cut-off, a join and a leave
-	GREPVINE_BINARY="$(RELEASED)/grepvine" Scripts/changes-test.py
+dashboard: $(SYSTEM_VENV)/installed ## generate deploy/grafana/dashboard.json from panels.py
+	$(SYSTEM_VENV)/bin/pip install --quiet -r Tests/System/requirements/grafana.txt
+	$(SYSTEM_VENV)/bin/python -B deploy/grafana/dashboard.py > .build/dashboard.json
+	mv .build/dashboard.json deploy/grafana/dashboard.json
 
 library-test: deps ## build and run a package that depends on a tagged clone of HEAD (7 min)
 	SWIFT="$(SWIFT)" Scripts/library-test.py

@@ -1,6 +1,7 @@
 """The HTTP API with unchanged programs: ccache, sccache, curl, syslog-ng and schemathesis."""
 
 import collections
+import contextlib
 import json
 import os
 import pathlib
@@ -70,7 +71,9 @@ def test_a_build_through_a_killed_node_is_a_hit_through_another(new_cluster, bui
     first, second, third = nodes = new_cluster().start(3)
     first.require("rule", "set", "cache/", "--ttl", "1h")
     token = first.create_token("write", "--prefix", "cache/")
-    call(first.resp, "ACL", "SETUSER", "default", "off")
+    # The change closes this connection too, possibly before the reply.
+    with contextlib.suppress(ConnectionError):
+        call(first.resp, "ACL", "SETUSER", "default", "off")
     wait_until("all nodes require a token",
                lambda: all(node.request("GET", "/v1/keys")[0] == 401 for node in nodes))
     objects, hits = build(f"{first.url}/v1/keys/cache", token)

@@ -12,7 +12,7 @@ from harness import BINARY, HOST, Process, free_port, installing, wait_until
 
 CONDA_FORGE = {
     "redis-6": ("redis-server", "6.2"), "redis": ("redis-server", "8.8"),
-    "valkey": ("valkey-server", "9")}
+    "valkey": ("valkey-server", "9.1")}
 
 
 def connect(port, **options):
