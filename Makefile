@@ -110,12 +110,12 @@ sim: deps ## run the cluster simulator; make sim SEEDS=17 replays one seed
 
 model: ## model-check the protocol for moving partitions with spin
 	@Scripts/install-packages.sh spin gcc
-	Scripts/model.sh
+	specs/model.sh
 
 fuzz: deps ## fuzz the decoders with libFuzzer and AddressSanitizer (10 min for each target)
 	GREPVINE_FUZZER=1 $(SWIFT) build $(FUZZ_FLAGS) --product grepvine-fuzz
 	FUZZ_SECONDS=$(FUZZ_SECONDS) FUZZ_JOBS=$(FUZZ_JOBS) \
-		Scripts/fuzz.sh .build/fuzz/debug/grepvine-fuzz .build/fuzz/runs $(FUZZ_TARGETS)
+		Tests/Tools/fuzz.sh .build/fuzz/debug/grepvine-fuzz .build/fuzz/runs $(FUZZ_TARGETS)
 
 SYSTEM_VENV = .build/system/venv
 $(SYSTEM_VENV)/installed: Tests/System/requirements/base.txt Tests/System/requirements/pytest.txt

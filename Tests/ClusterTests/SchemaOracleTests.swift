@@ -7,7 +7,7 @@ import Testing
 struct SchemaOracleTests {
     private static let python = "/usr/bin/python3"
     private static let script = URL(fileURLWithPath: #filePath)
-        .appendingPathComponent("../../../Scripts/schema-cases.py").standardized.path
+        .appendingPathComponent("../../Tools/schema-cases.py").standardized.path
 
     private static func value(_ json: [UInt8]) throws -> SchemaConstant {
         var reader = try SchemaReader(json, maxDepth: 32)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Verifies that a change preserves behaviour: two simulator builds must produce the same trace hash
 # for every seed. Prints the seeds that differ; use `--seed N --verbose` to find the divergence.
-#   Scripts/compare-traces.sh OLD-SIMULATOR NEW-SIMULATOR [SEEDS=500]
+#   Tests/Tools/compare-traces.sh OLD-SIMULATOR NEW-SIMULATOR [SEEDS=500]
 set -euo pipefail
 (($# >= 2)) || { echo "usage: $0 OLD-SIMULATOR NEW-SIMULATOR [SEEDS]" >&2 && exit 2; }
 
