@@ -7,7 +7,8 @@ import Testing
 /// No frames are delivered in these tests, and too little time passes for any timeout.
 @Suite("Closed links and sessions")
 struct LifeCycleTests {
-    private let cluster = ThreeNodeCluster()
+    /// The first node owns nothing, so it needs its peers for every request.
+    private let cluster = ThreeNodeCluster(owners: 2)
     private let id = RequestID(session: 9, number: 1)
 
     private var test: TestNode { cluster.nodes[0] }
