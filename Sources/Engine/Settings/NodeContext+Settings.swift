@@ -5,7 +5,9 @@ import GrepvineStorage
 extension NodeContext {
     /// Copies the values of a topology that was just adopted to the configuration, and logs the
     /// flags that they override.
-    mutating func applySettings(of new: Topology, after old: Topology?, _ replica: inout LocalReplica) {
+    mutating func applySettings(
+        of new: Topology, after old: Topology?, _ replica: inout LocalReplica
+    ) {
         guard new.settings != old?.settings || new.replicas != old?.replicas else { return }
         prefixRules = PrefixRules(new.settings)
         let eviction = limits.eviction
