@@ -33,7 +33,9 @@ class Node(Process):
         self.tls = tls_dir and ssl.create_default_context(cafile=f"{tls_dir}/ca.pem")
         super().__init__(name, directory, [
             binary, "serve", "--name", name, "--port", self.rpc, "--resp-port", self.resp,
-            "--http-port", self.http, "--cores", cores, *self.tls_flags, *flags], **options)
+            "--http-port", self.http, *self.tls_flags, *flags], **options)
+        if cores > 1:
+            self.command += ["--cores", cores]
         if persistent:
             self.command += ["--data", self.data]
 
@@ -91,7 +93,7 @@ class Node(Process):
 class Cluster(ProcessGroup):
     """Nodes n1, n2, … with the same flags. `options` are those of `Node`.
 
-    Remove a node from `members` when it is no longer expected to answer.
+    Call `forget` when a member is no longer expected to answer.
     """
 
     def __init__(self, *flags, directory=None, timeout=TIMEOUT, **options):
@@ -124,6 +126,10 @@ class Cluster(ProcessGroup):
         self.await_healthy()
         return nodes
 
+    def forget(self, node):
+        # The list is replaced, because other threads may be iterating over it.
+        self.members = [each for each in self.members if each is not node]
+
     def addresses(self, nodes=None):
         return ",".join(node.address for node in nodes or self.members)
 
@@ -147,6 +153,20 @@ class Cluster(ProcessGroup):
             # The command waits for seconds, even if nothing moves.
             if "nothing is moving" not in node.require("topology"):
                 node.require("topology", "--wait", timeout=self.timeout)
+
+    def await_members(self):
+        """Waits until each member is ready, and has a topology of `members` without moves.
+
+        Unlike `await_healthy`, this tolerates other problems, such as full memory.
+        """
+        def is_settled(node):
+            metrics = node.is_ready() and node.metrics()
+            return metrics and not metrics["rebalance_remaining_moves"] and (
+                metrics["topology_members"] == len(self.members) * node.cores**2)
+
+        wait_until(
+            f"the cluster has {len(self.members)} members and no moves",
+            lambda: all(map(is_settled, self.members)), self.timeout, pause=0.25)
 
     def await_sync(self):
         """Waits until all earlier writes have reached all of their replicas."""

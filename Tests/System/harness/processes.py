@@ -113,7 +113,7 @@ class Process:
         with open(self.log_path, "a") as log:
             streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
             self.process = subprocess.Popen(
-                list(map(str, self.command)), start_new_session=True, **streams | self.options)
+                list(map(str, self.command)), process_group=0, **streams | self.options)
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None
@@ -139,6 +139,10 @@ class Process:
     def resident_bytes(self, peak=False):
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()
         return int(re.search(rf"{'VmHWM' if peak else 'VmRSS'}:\s+(\d+)", status)[1]) << 10
+
+    def disk_bytes(self):
+        # du fails, but still prints the total, if the process deletes a file meanwhile.
+        return int(run("du", "-sk", self.data)[1].split()[0]) << 10
 
     def cpu_seconds(self):
         fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2]
