@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures the delay of followed greps, and what they cost writers, on three nodes.
 
-    make bench-changes OLD=/usr/local/bin/grepvine
-    make bench-changes BENCH_FLAGS='--only delay'
+    make bench ONLY=changes OLD=/usr/local/bin/grepvine
+    make bench ONLY=changes BENCH_FLAGS='--only delay'
 
 The delay is the time from a write's acknowledgement to its hit, at 10,000 writes a second of which
 a tenth match. One process writes and follows, so both times come from one clock. The delay is also
@@ -24,19 +24,17 @@ import itertools
 import random
 import re
 import selectors
-import shutil
 import socket
 import statistics
 import string
 import subprocess
 import sys
-import threading
 import time
 import urllib.parse
 
-sys.dont_write_bytecode = True
-import comparison  # noqa: E402
-from comparison import HOST, Failure, encode, print_table  # noqa: E402
+from harness import BINARY, HOST, Connection, Failure, call, encode, repeating, wait_until
+from support import comparison
+from support.comparison import print_table
 
 FOLLOWERS = 100
 KEYS = 100_000
@@ -86,8 +84,8 @@ class Followers:
             stream.sendall(f"GET /v1/grep?{query} HTTP/1.1\r\nHost: {HOST}\r\n\r\n".encode())
             self.unparsed[stream] = b""
             self.selector.register(stream, selectors.EVENT_READ, self.receive)
-        comparison.wait_until(
-            "the followers have started", 30,
+        wait_until(
+            "the followers have started",
             lambda: self.poll(0.01) or len(self.ready) == len(self.unparsed), pause=0)
 
     def poll(self, timeout):
@@ -106,8 +104,8 @@ class Followers:
             self.arrivals.setdefault(key, now)
 
     def await_hits(self, keys):
-        comparison.wait_until(
-            f"the followers have the hits of {len(keys)} writes", 60,
+        wait_until(
+            f"the followers have the hits of {len(keys)} writes",
             lambda: self.poll(0.002) or all(key in self.arrivals for key in keys), pause=0)
 
 
@@ -150,8 +148,8 @@ class PacedWriter:
             self.sent[key] = time.perf_counter()
             self.socket.sendall(writes)
             self.followers.poll(0)
-        comparison.wait_until(
-            "all writes are acknowledged", 30,
+        wait_until(
+            "all writes are acknowledged",
             lambda: self.followers.poll(0.002) or not self.pending, pause=0)
         if time.perf_counter() - start > seconds * 1.1 + 0.1:
             print(f"a round fell behind {WRITES_PER_SECOND:,} writes a second", file=sys.stderr)
@@ -163,23 +161,10 @@ class PacedWriter:
             for key in keys]
 
 
-@contextlib.contextmanager
 def grepping(cluster):
     """Keeps the search threads busy with greps that have to scan every document."""
     load(cluster, 16, 3 * KEYS, 1000)
-    stop = threading.Event()
-
-    def grep():
-        while not stop.is_set():
-            cluster.run("grep", "-c", r"\w+\s+\w+\s+\d{20}")
-
-    thread = threading.Thread(target=grep)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
+    return repeating(lambda: cluster.run("grep", "-c", r"\w+\s+\w+\s+\d{20}"), pause=0)
 
 
 @contextlib.contextmanager
@@ -189,7 +174,7 @@ def following_expensively(cluster):
     with contextlib.ExitStack() as stack:
         Followers(stack, cluster, [EXPENSIVE % (number + 1) for number in range(10)])
         for number in range(20):
-            comparison.call(cluster.members[0].resp, "SET", f"large{number}", letters)
+            call(cluster.members[0].resp, "SET", f"large{number}", letters)
         yield
 
 
@@ -208,7 +193,7 @@ def measure_delay(options, goals):
             ("  beside full scans", FOLLOWERS, grepping),
             ("  beside expensive patterns", FOLLOWERS, following_expensively)]:
         with contextlib.ExitStack() as stack:
-            cluster = start_nodes(stack, comparison.DEFAULT_BINARY)
+            cluster = start_nodes(stack, BINARY)
             if background:
                 stack.enter_context(background(cluster))
             followers = Followers(stack, cluster, map(pattern, range(count)))
@@ -250,7 +235,7 @@ def load(cluster, depth, requests, size, followers=None):
 def probe(cluster, followers, orders, size):
     """Writes documents and waits for their hits, which follow those of all earlier writes."""
     keys = [b"probe%d" % next(PacedWriter.probes) for _ in orders]
-    with comparison.Connection(cluster.members[0].resp) as connection:
+    with Connection(cluster.members[0].resp) as connection:
         connection.socket.sendall(b"".join(
             encode("SET", key, document(f"{order:012}", size)) for key, order in zip(keys, orders)))
         if any(connection.reply() != b"OK" for _ in keys):
@@ -277,7 +262,7 @@ def run_round(cluster, followers, setup, depth, size):
 
 def measure_cost(options, stack, goals):
     builds = {"old": options.old} if options.old else {}
-    builds.update(dict.fromkeys(["none", "control", *SETUPS], comparison.DEFAULT_BINARY))
+    builds.update(dict.fromkeys(["none", "control", *SETUPS], BINARY))
     clusters = {}
     for name, binary in builds.items():
         cluster, setup, followers = start_nodes(stack, binary), SETUPS.get(name), None
@@ -317,7 +302,6 @@ def report_cost(depth, samples, goals):
 
 
 def measure(options, stack, goals):
-    comparison.print_versions(options, comparison.first_line("valkey-benchmark", "--version"))
     if options.only != "cost":
         measure_delay(options, goals)
     if options.only != "delay":
@@ -325,15 +309,13 @@ def measure(options, stack, goals):
 
 
 def main():
-    parser = comparison.argument_parser(__doc__)
+    parser = comparison.argument_parser(__doc__, has_old=True)
     parser.add_argument("--only", choices=["delay", "cost"])
     parser.add_argument("--rounds", type=int, default=10, help="the rounds of each cluster")
     parser.add_argument("--delay-rounds", type=int, default=8, help="the seconds of each case")
     parser.add_argument("--size", type=int, default=100, help="the bytes of a value, for the cost")
     options = parser.parse_args()
-    if not shutil.which("valkey-benchmark"):
-        parser.error("valkey-benchmark is not on PATH; conda-forge's valkey-server provides it")
-    comparison.run(options, measure)
+    comparison.run(options, measure, "valkey-benchmark")
 
 
 if __name__ == "__main__":

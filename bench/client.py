@@ -7,21 +7,12 @@ Every round measures each case for a second, in alternating order. With --old, a
 runs the same cases as client and as nodes. The exit code is 1 if a call fails.
 """
 
-import argparse
 import collections
-import contextlib
-import json
 import os
-import pathlib
 import statistics
-import subprocess
-import sys
-import tempfile
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "Scripts" / "http-test"))
-import delayed_link  # noqa: E402
-import harness  # noqa: E402
+from harness import BINARY, HOST
+from support import comparison, delayed_link
 
 KEYS = 100_000
 DELAY = 0.001
@@ -29,55 +20,39 @@ DELAY = 0.001
 PROXY_GOALS = {"loopback": (0.15, 0.25), "delayed": (0.40, 0.40)}
 # The multiple of a single node's p95 below which the direct p95 must stay.
 SINGLE_NODE_GOALS = {"get": 2, "set": 3}
-CORES = sorted(os.sched_getaffinity(0))
 
 
-class Cluster:
-    """Nodes of one binary that hold the benchmark's keys. `stack` stops them."""
+def loaded_cluster(stack, binary, size, host=HOST):
+    """Returns nodes of one binary that hold the benchmark's keys. `stack` stops them."""
+    flags = [] if host == HOST else ["--listen", "0.0.0.0", "--advertise", host, "--insecure"]
+    flags += ["--replicas", 1] if size == 1 else []
+    cluster = comparison.start_nodes(stack, binary, size, *flags, host=host)
+    bench(cluster, "get", "direct", 16)
+    return cluster
 
-    def __init__(self, stack, binary, size, host):
-        ports = harness.free_ports(3 * size)
-        self.binary, self.seeds = binary, ",".join(f"{host}:{port}" for port in ports[::3])
-        flags = []
-        if host != "127.0.0.1":
-            flags += ["--listen", "0.0.0.0", "--advertise", host, "--insecure"]
-        flags += ["--seeds", self.seeds, "--expect", str(size)] if size > 1 else ["--replicas", "1"]
-        nodes = [harness.Node(f"n{ports[3 * i]}", ports[3 * i:3 * i + 3], flags)
-                 for i in range(size)]
-        harness.BINARY = binary
-        os.sched_setaffinity(0, CORES[:1])
-        for node in nodes:
-            stack.callback(node.kill)
-            node.start()
-        os.sched_setaffinity(0, CORES[-1:])
-        harness.wait_until("the cluster is healthy", lambda: nodes[0].tool("status")[0] == 0)
-        self.bench("get", "direct", 16)
 
-    def bench(self, test, mode, calls, *flags, seconds=1, binary=None):
-        """Returns the result of one round, which loads the keys first unless `flags` forbid it."""
-        code, output = harness.run(
-            binary or self.binary, "bench", "--server", self.seeds,
-            "--keys", KEYS, "--keep-keys", "--test", test, "--mode", mode, "--clients", calls,
-            "--rounds", 1, "--seconds", seconds, "--json", *flags, timeout=120)
-        if code:
-            raise SystemExit(f"{mode} {test} with {calls} concurrent calls failed:\n{output}")
-        return json.loads(output)[0]
+def bench(cluster, test, mode, calls, *flags, seconds=1, binary=None):
+    """Returns the result of one round, which loads the keys first unless `flags` forbid it."""
+    return comparison.result_of([
+        binary or cluster.members[0].binary, "bench", "--server", cluster.addresses(),
+        "--keys", KEYS, "--keep-keys", "--test", test, "--mode", mode, "--clients", calls,
+        "--rounds", 1, "--seconds", seconds, *flags])
 
 
 def start(stack, link, binaries, size):
     """Returns the cluster and the routing mode of each case, by build and column."""
-    host = "127.0.0.1"
+    host = HOST
     if link == "delayed":
-        os.sched_setaffinity(0, CORES)
+        os.sched_setaffinity(0, comparison.CORES)
         stack.enter_context(delayed_link.delayed_link(DELAY))
         print(f"(measured delay each way: {delayed_link.one_way_delay() * 1000:.2f} ms)")
         host = delayed_link.MIRROR
     cases = {}
     for build, binary in binaries.items():
-        cluster = Cluster(stack, binary, size, host)
+        cluster = loaded_cluster(stack, binary, size, host)
         cases |= {(build, mode): (cluster, mode) for mode in ("proxy", "direct")}
         if link == "loopback" and build == "new":
-            cases[build, "single"] = Cluster(stack, binary, 1, host), "direct"
+            cases[build, "single"] = loaded_cluster(stack, binary, 1, host), "direct"
     return cases
 
 
@@ -88,7 +63,7 @@ def measure(cases, test, options):
     for number in range(options.rounds):
         for calls in options.calls:
             for name, (cluster, mode) in list(cases.items())[::-1 if number % 2 else 1]:
-                result = cluster.bench(test, mode, calls, "--skip-load", "--seed", number + 1)
+                result = bench(cluster, test, mode, calls, "--skip-load", "--seed", number + 1)
                 samples[calls][name].append(result["p95Nanoseconds"] / 1000)
     return {calls: {name: statistics.median(values) for name, values in row.items()}
             for calls, row in samples.items()}
@@ -121,46 +96,28 @@ def print_row(link, *cells):
           flush=True)
 
 
-def enter_network_namespace():
-    """Restarts this program in a network namespace that has only a loopback device."""
-    if "IN_BENCH_NAMESPACE" not in os.environ:
-        os.environ["IN_BENCH_NAMESPACE"] = "1"
-        user = ["--map-root-user"] if os.geteuid() else []
-        os.execvp("unshare", ["unshare", "--net", *user, sys.executable, *sys.argv])
-    os.environ["PATH"] += ":/usr/sbin:/sbin"
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True, timeout=10)
-
-
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--old", help="a previous grepvine binary")
-    parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--calls", type=int, nargs="+", default=[1, 4, 16, 50, 200])
-    parser.add_argument("--tests", nargs="+", choices=["get", "set"], default=["get", "set"])
-    parser.add_argument("--links", nargs="+", choices=list(PROXY_GOALS), default=list(PROXY_GOALS))
-    options = parser.parse_args()
-    enter_network_namespace()
-    binaries = {"new": harness.BINARY}
-    if options.old:
-        binaries["old"] = os.path.abspath(options.old)
+def main(options, stack, _):
+    binaries = {"new": BINARY} | ({"old": options.old} if options.old else {})
     print(f"p95 in µs on {options.nodes} nodes, {KEYS:,} keys of 64 bytes,"
           f" medians of {options.rounds} × 1 s")
     print_row("link", "test", "calls", "proxy", "direct", "change", "goal", "1 node", "ratio",
               "goal", *(["old proxy", "old direct", "change"] if options.old else []))
     verdicts = []
-    with tempfile.TemporaryDirectory(prefix="grepvine-client-") as directory:
-        os.chdir(directory)
-        for link in options.links:
-            with contextlib.ExitStack() as stack:
-                cases = start(stack, link, binaries, options.nodes)
-                for test in options.tests:
-                    for calls, p95 in measure(cases, test, options).items():
-                        cells, met = columns(link, test, calls, p95)
-                        print_row(link, test, calls, *cells)
-                        verdicts += met
+    for link in options.links:
+        cases = start(stack, link, binaries, options.nodes)
+        for test in options.tests:
+            for calls, p95 in measure(cases, test, options).items():
+                cells, met = columns(link, test, calls, p95)
+                print_row(link, test, calls, *cells)
+                verdicts += met
+        stack.close()
     print(f"{sum(verdicts)} of {len(verdicts)} goals met")
 
 
 if __name__ == "__main__":
-    main()
+    parser = comparison.argument_parser(
+        __doc__, has_old=True, nodes=3, rounds=3, calls=[1, 4, 16, 50, 200])
+    parser.add_argument("--tests", nargs="+", choices=["get", "set"], default=["get", "set"])
+    parser.add_argument("--links", nargs="+", choices=list(PROXY_GOALS), default=list(PROXY_GOALS))
+    comparison.enter_network_namespace()
+    comparison.run(parser.parse_args(), main)

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares the CPU time of everyday commands on three nodes with Valkey and two replicas.
 
-    make bench-commands OLD=/usr/local/bin/grepvine
-    make bench-commands BENCH_FLAGS='--only HSET --rounds 1'
+    make bench ONLY=commands OLD=/usr/local/bin/grepvine
+    make bench ONLY=commands BENCH_FLAGS='--only HSET --rounds 1'
 
 Grepvine runs at QUORUM, and Valkey does not wait for its replicas. The servers share one core, and
 valkey-benchmark runs on another. valkey-server and valkey-benchmark 9.1 must be on PATH;
@@ -13,19 +13,13 @@ import collections
 import contextlib
 import functools
 import hashlib
-import os
 import re
-import shutil
 import statistics
-import subprocess
-import sys
-import time
 
-sys.dont_write_bytecode = True
-import comparison  # noqa: E402
-from comparison import (  # noqa: E402
-    HOST, Connection, Failure, ReplyError, alternate, call, encode, medians, print_table,
-    wait_until)
+from harness import Connection, Failure, ReplyError, call, encode, require, wait_until
+from support import comparison
+from support.comparison import alternate, medians, print_table
+from support.valkey import Valkey, benchmark
 
 DEPTHS = (1, 16)
 # valkey-benchmark replaces this word with a random number of 12 digits below the row's `keys`.
@@ -74,46 +68,17 @@ ADDITIONS = {
 }
 
 
-class Valkey(comparison.Cluster):
-    """A primary with two asynchronous replicas."""
-
-    def form(self):
-        for n in range(3):
-            server = comparison.Server(f"v{n + 1}", self.scratch)
-            server.resp = server.rpc = comparison.free_ports(1)
-            os.mkdir(server.directory)
-            server.command = [
-                "valkey-server", "--bind", HOST, "--port", str(server.resp), "--save", "",
-                "--dir", server.directory, "--repl-diskless-sync-delay", "0",
-                *(["--replicaof", HOST, str(self.members[0].resp)] if n else [])]
-            with comparison.on_server_core():
-                self.launch(server)
-            wait_until(f"{server.name} listens", 30, lambda: "Ready to accept" in server.log())
-        wait_until("the replicas are online", 30, lambda: self.online_replicas() == 2)
-        # The stream to a replica begins only after its first acknowledgement.
-        with Connection(self.members[0].resp) as client:
-            client.socket.sendall(encode("SET", "ready", 1) + encode("WAIT", 2, 30_000))
-            if [client.reply(), client.reply()] != [b"OK", 2]:
-                raise Failure("Valkey's replicas do not acknowledge writes")
-        return self
-
-    def online_replicas(self):
-        return call(self.members[0].resp, "INFO", "replication").count(b"state=online")
-
-
 def kill_last(cluster):
-    victim = cluster.members[-1]
-    victim.kill()
-    cluster.forget(victim)
+    cluster.members.pop().kill()
 
 
 def await_failure_detection(cluster):
     def has_noticed():
         if isinstance(cluster, Valkey):
-            return cluster.online_replicas() == 1
+            return call(cluster.members[0].resp, "INFO", "replication").count(b"state=online") == 1
         return all(node.metrics()['members{state="dead"}'] for node in cluster.members)
 
-    wait_until("the servers notice the failure", 60, has_noticed, pause=0.25)
+    wait_until("the servers notice the failure", has_noticed, pause=0.25)
 
 
 def load(cluster, row, depth, scale):
@@ -121,14 +86,8 @@ def load(cluster, row, depth, scale):
     # Valkey would finish the short rows too quickly to be measured.
     requests = max(row.requests, 20_000) if isinstance(cluster, Valkey) else row.requests
     requests = max(1, round(requests * scale))
-    cpu, start = sum(comparison.cpu_times(cluster)), time.monotonic()
-    done = subprocess.run(
-        ["valkey-benchmark", "-p", str(cluster.members[0].resp), "-c", "50", "-P", str(depth),
-         "-r", str(row.keys), "-n", str(requests), "--csv", *row.command],
-        capture_output=True, text=True, timeout=120)
-    elapsed, cpu = time.monotonic() - start, sum(comparison.cpu_times(cluster)) - cpu
-    if done.returncode:
-        raise Failure(f"{row.name} failed at depth {depth}: {done.stderr[-300:]}")
+    elapsed, cpu, _ = comparison.timed(
+        cluster, benchmark, cluster.members[0], depth, row.keys, requests, *row.command)
     return cpu / requests * 1e6, requests / elapsed
 
 
@@ -139,8 +98,7 @@ def compare(options, clusters, row, depth):
 
 
 def median_ratio(left, right, index):
-    """Returns the median over the rounds of the ratio of one element of two lists of samples."""
-    return statistics.median(a[index] / b[index] for a, b in zip(left, right))
+    return statistics.median(comparison.ratios(left, right, index))
 
 
 def report_costs(options, clusters, goals):
@@ -182,9 +140,7 @@ def bytes_between_servers(cluster, client):
     """Returns the TCP payload so far of the connections to the servers' ports for their peers."""
     ports = " or ".join(f"sport = :{server.rpc}" for server in cluster.members)
     selection = f"( {ports} ) and dport != :{client.socket.getsockname()[1]}"
-    sockets = subprocess.run(
-        ["ss", "-tinH", "state", "established", selection], capture_output=True, text=True,
-        check=True, timeout=30).stdout
+    sockets = require("ss", "-tinH", "state", "established", selection)
     return sum(map(int, re.findall(r"bytes_(?:sent|received):(\d+)", sockets)))
 
 
@@ -241,12 +197,12 @@ def report_outage(options, goals):
 
 
 def measure(options, stack, goals):
-    comparison.print_versions(options, comparison.first_line("valkey-server", "--version"))
     print(f"50 connections, medians of {options.rounds} alternating rounds")
     clusters = {
         name: comparison.start_nodes(stack, binary, 3)
         for name, binary in comparison.builds(options).items()}
-    clusters["valkey"] = stack.enter_context(Valkey()).form()
+    with comparison.on_server_core():
+        clusters["valkey"] = stack.enter_context(Valkey()).add_replicated()
     if options.only in "traffic":
         report_traffic(clusters, goals)
     report_costs(options, clusters, goals)
@@ -256,13 +212,8 @@ def measure(options, stack, goals):
 
 
 if __name__ == "__main__":
-    parser = comparison.argument_parser(__doc__)
+    parser = comparison.argument_parser(__doc__, has_old=True)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--scale", type=float, default=1, help="a factor for the request counts")
     parser.add_argument("--only", default="", help="a part of the names of rows, or `traffic`")
-    arguments = parser.parse_args()
-    if not all(map(shutil.which, ["valkey-server", "valkey-benchmark"])):
-        parser.error(
-            "valkey-server and valkey-benchmark 9.1 must be on PATH; install conda-forge's"
-            " valkey-server package")
-    comparison.run(arguments, measure)
+    comparison.run(parser.parse_args(), measure, "valkey-server", "valkey-benchmark")

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Compares grep over small JSON documents with ripgrep and ClickHouse, and times key listings.
 
-    make bench-documents OLD=/usr/local/bin/grepvine
-    make bench-documents BENCH_FLAGS='--documents 100000 --write-seconds 5'
+    make bench ONLY=documents OLD=/usr/local/bin/grepvine
+    make bench ONLY=documents BENCH_FLAGS='--documents 100000 --write-seconds 5'
 
 Three nodes share one core and are asked over HTTP. This program and the peers use another core:
 ripgrep reads one cached NDJSON file, and ClickHouse (the Python package chdb) a table in memory.
@@ -14,10 +14,10 @@ import contextlib
 import functools
 import http.client
 import json
+import os
 import random
 import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
@@ -25,10 +25,9 @@ import urllib.parse
 
 import chdb.session
 
-sys.dont_write_bytecode = True
-import comparison  # noqa: E402
-from comparison import (  # noqa: E402
-    HOST, Connection, Failure, alternate, call, cpu_times, encode, print_table)
+from harness import HOST, Connection, Failure, call, encode
+from support import comparison
+from support.comparison import alternate, cpu_times, print_table
 
 WRITES_PER_SECOND = 5000
 WRITES_PER_BATCH = 100
@@ -144,7 +143,7 @@ class Nodes:
         return len(json.loads(self.get("/v1/keys", prefix=LISTED_PREFIX))["keys"])
 
     def list_with_tool(self):
-        return len(self.cluster.run("keys", "--prefix", LISTED_PREFIX).stdout.splitlines())
+        return len(self.cluster.run("keys", "--prefix", LISTED_PREFIX)[1].splitlines())
 
 
 LISTINGS = {
@@ -319,8 +318,8 @@ def report_scaling(options, commands, goals):
 
 
 def measure(options, stack, goals):
-    comparison.print_versions(
-        options, comparison.first_line("rg", "--version"), f"ClickHouse {chdb.engine_version}")
+    print(f"ClickHouse {chdb.engine_version}")
+    os.sched_setaffinity(0, comparison.CORES[-1:])
     scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="grepvine-documents-"))
     documents, names = make_documents(options.documents), list(comparison.builds(options))
     print(f"{len(documents):,} documents of {statistics.fmean(map(len, documents)):.0f} bytes,"
@@ -338,9 +337,9 @@ def measure(options, stack, goals):
 
 
 if __name__ == "__main__":
-    parser = comparison.argument_parser(__doc__)
+    parser = comparison.argument_parser(__doc__, has_old=True)
     parser.add_argument("--documents", type=int, default=1_000_000)
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--write-seconds", type=float, default=30,
                         help="how long the writes run before the greps begin (default 30)")
-    comparison.run(parser.parse_args(), measure)
+    comparison.run(parser.parse_args(), measure, "rg")

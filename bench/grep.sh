@@ -2,13 +2,11 @@
 # Compares grepvine with ripgrep and codesearch at counting matching lines in the corpus built by
 # bench/corpus.sh, as separate files and as one concatenated file. Runs use one thread and a warm
 # page cache. Times are medians of interleaved rounds. grepvine's counts must equal ripgrep's.
-#   bench/grep.sh FOLDER [ROUNDS]
-# To save the results: make bench-grep CORPUS=FOLDER | tee bench/results/NAME.txt
+#   make bench ONLY=grep [CORPUS=FOLDER] [BENCH_FLAGS=ROUNDS]
 set -euo pipefail
 
-[ $# -ge 1 ] || { sed -n '2,7s/^# \{0,1\}//p' "$0" >&2; exit 2; }
-folder=$1
-rounds=${2:-5}
+folder=${CORPUS:-corpus}
+rounds=${1:-5}
 : "${GREPVINE_BINARY:?must be set to the binary to benchmark}"
 grepvine=$GREPVINE_BINARY
 unset "${!GREPVINE_@}"

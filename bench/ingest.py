@@ -6,21 +6,14 @@ only copies bytes while it measures. The two sides alternate, each on an empty c
 code is 1 if ingest is slower, or if a QUORUM grep right after a reply misses a document.
 """
 
-import argparse
 import concurrent.futures
-import http.client
 import json
-import os
-import pathlib
 import socket
 import statistics
-import sys
-import tempfile
 import time
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "Scripts" / "http-test"))
-import harness  # noqa: E402
+from harness import BINARY, call, encode
+from support import comparison
 
 SIZE = 200
 OK = b"+OK\r\n"
@@ -35,10 +28,6 @@ def document(number):
         '"message":"needle')
     text = (head + " request served from the cache" * 9)[:SIZE - 2] + '"}'
     return b"logs/" + name.encode(), text.encode()
-
-
-def command(*words):
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(w), w) for w in words)
 
 
 def exchange(port, request, expected):
@@ -58,10 +47,8 @@ def send_sets(node, part):
 
 
 def send_ingest(node, part):
-    connection = http.client.HTTPConnection("127.0.0.1", node.http, timeout=300)
-    connection.request("POST", "/v1/ingest?prefix=logs/&key=id&consistency=quorum", part["http"])
-    reply = json.loads(connection.getresponse().read())
-    connection.close()
+    target = "/v1/ingest?prefix=logs/&key=id&consistency=quorum"
+    reply = json.loads(node.request("POST", target, part["http"])[2])
     if reply.get("stored") != part["count"]:
         raise SystemExit(f"ingest failed: {reply}")
 
@@ -70,19 +57,17 @@ def divide(documents, connections):
     parts = [documents[start::connections] for start in range(connections)]
     return [
         {"count": len(part), "http": b"".join(text + b"\n" for _, text in part),
-         "resp": b"".join(command(b"SET", key, text) for key, text in part)}
+         "resp": b"".join(encode("SET", key, text) for key, text in part)}
         for part in parts]
 
 
 def cpu_seconds(nodes):
-    stats = [pathlib.Path(f"/proc/{node.process.pid}/stat").read_text() for node in nodes]
-    ticks = sum(int(field) for stat in stats for field in stat.rpartition(")")[2].split()[11:13])
-    return ticks / os.sysconf("SC_CLK_TCK")
+    return sum(node.cpu_seconds() for node in nodes)
 
 
 def measure(send, nodes, parts):
     """Returns documents per second, the nodes' CPU µs per document, and this program's load."""
-    exchange(nodes[0].resp, command(b"FLUSHALL"), OK)
+    call(nodes[0].resp, "FLUSHALL")
     count = sum(part["count"] for part in parts)
     servers, own, start = cpu_seconds(nodes), time.process_time(), time.perf_counter()
     with concurrent.futures.ThreadPoolExecutor(len(parts)) as pool:
@@ -92,7 +77,7 @@ def measure(send, nodes, parts):
 
 
 def check_grep(node, count):
-    code, output = node.tool(
+    code, output = node.run(
         "grep", "-l", "needle", "--consistency", "quorum", "--timeout", "4m", timeout=300)
     found = len(set(output.splitlines()))
     if code or found != count:
@@ -118,28 +103,17 @@ def compare(nodes, documents, connections, rounds):
     return rates[1] / rates[0]
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--documents", type=int, default=500_000)
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--connections", type=int, nargs="+", default=[1, 12])
-    options = parser.parse_args()
+def main(options, stack, goals):
     documents = [document(number) for number in range(options.documents)]
     print(f"{options.documents:,} documents of {SIZE} bytes, medians of {options.rounds} rounds")
     print(f"connections  {'':<12}{'documents/s':>12}{'range':>20}{'CPU µs/document':>17}"
           f"{'generator CPU':>15}")
-    cores = sorted(os.sched_getaffinity(0))
-    with tempfile.TemporaryDirectory(prefix="grepvine-ingest-") as directory:
-        os.chdir(directory)
-        os.sched_setaffinity(0, cores[:1])
-        # The harness's short gossip timeouts do not suit nodes that saturate one core.
-        with harness.Cluster("--gossip-preset", "lan") as nodes:
-            os.sched_setaffinity(0, cores[-1:])
-            ratios = [compare(nodes, documents, n, options.rounds) for n in options.connections]
+    nodes = comparison.start_nodes(stack, BINARY, 3).members
+    ratios = [compare(nodes, documents, n, options.rounds) for n in options.connections]
     print("a QUORUM grep right after the reply found every document")
-    if min(ratios) < 1:
-        raise SystemExit("ingest is slower than pipelined SETs")
+    goals.at_least("ingest / SET", min(ratios), 1)
 
 
 if __name__ == "__main__":
-    main()
+    parser = comparison.argument_parser(__doc__, documents=500_000, rounds=5, connections=[1, 12])
+    comparison.run(parser.parse_args(), main)

@@ -6,18 +6,15 @@ all cores. With --old, a previous binary's client calls the same nodes in altern
 exit code is 1 if a call fails.
 """
 
-import argparse
-import contextlib
 import os
 import resource
 import statistics
-import sys
-import tempfile
 
-sys.dont_write_bytecode = True
-from client import CORES, Cluster, harness  # noqa: E402
+from client import bench, loaded_cluster
+from harness import BINARY, require
+from support import comparison
 
-PROGRAM = os.path.join(os.path.dirname(harness.BINARY), "grepvine-bench-library")
+PROGRAM = os.path.join(os.path.dirname(BINARY), "grepvine-bench-library")
 CALLS = 200
 SECONDS = 2
 # The factors by which the first figure of a row must be better than the second.
@@ -27,9 +24,7 @@ INVALIDATION_GOAL_MILLISECONDS = 10
 
 def measure(*arguments):
     """Runs the Swift program, and returns its figures in nanoseconds by name."""
-    code, output = harness.run(PROGRAM, *arguments, timeout=120)
-    if code:
-        raise SystemExit(f"the measurement {arguments[0]} failed:\n{output}")
+    output = require(PROGRAM, *arguments)
     return {name: float(time) for name, time in map(str.split, output.splitlines())}
 
 
@@ -40,8 +35,8 @@ def calls_per_cpu_second(cluster, binary, test, seed):
         return usage.ru_utime + usage.ru_stime
 
     before = cpu_time()
-    result = cluster.bench(
-        test, "direct", CALLS, "--skip-load", "--seed", seed, seconds=SECONDS, binary=binary)
+    result = bench(cluster, test, "direct", CALLS, "--skip-load", "--seed", seed, seconds=SECONDS,
+                   binary=binary)
     return result["operations"] / (cpu_time() - before)
 
 
@@ -68,7 +63,7 @@ class Table:
 
 
 def near_cache(table, cluster):
-    ports = [seed.split(":")[1] for seed in cluster.seeds.split(",")]
+    ports = [node.rpc for node in cluster.members]
     times = measure("hit", *ports) | measure("invalidation", *ports)
     table.times("near-cache hit; direct QUORUM get", times["hit"], times["quorum-get"], HIT_GOAL)
     p50, p99 = times["invalidation-p50"] / 1e6, times["invalidation-p99"] / 1e6
@@ -78,7 +73,7 @@ def near_cache(table, cluster):
 
 
 def embedded_node(table):
-    os.sched_setaffinity(0, CORES)
+    os.sched_setaffinity(0, comparison.CORES)
     times = measure("embedded")
     for test, goal in ("get", EMBEDDED_GOAL), ("set", None):
         table.times(f"embedded node's {test} at ONE; over loopback", times[f"embedded-{test}"],
@@ -100,27 +95,20 @@ def rate(table, cluster, binaries, rounds):
             table.row(name, f"{new:,.0f}", "needs OLD")
 
 
-def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--old", type=os.path.abspath, help="a previous grepvine binary")
-    parser.add_argument("--rounds", type=int, default=7, help="of the calls per CPU second")
-    parts = ["near-cache", "rate", "embedded"]
-    parser.add_argument("--only", nargs="+", choices=parts, default=parts)
-    options = parser.parse_args()
-    table = Table()
-    with tempfile.TemporaryDirectory(prefix="grepvine-library-") as directory:
-        os.chdir(directory)
-        with contextlib.ExitStack() as stack:
-            cluster = Cluster(stack, harness.BINARY, 3, "127.0.0.1")
-            if "near-cache" in options.only:
-                near_cache(table, cluster)
-            if "rate" in options.only:
-                binaries = [harness.BINARY] + ([options.old] if options.old else [])
-                rate(table, cluster, binaries, options.rounds)
-        if "embedded" in options.only:
-            embedded_node(table)
+def main(options, stack, _):
+    table, cluster = Table(), loaded_cluster(stack, BINARY, 3)
+    if "near-cache" in options.only:
+        near_cache(table, cluster)
+    if "rate" in options.only:
+        rate(table, cluster, comparison.builds(options).values(), options.rounds)
+    stack.close()
+    if "embedded" in options.only:
+        embedded_node(table)
     print(f"{sum(table.verdicts)} of {len(table.verdicts)} goals met")
 
 
 if __name__ == "__main__":
-    main()
+    parser = comparison.argument_parser(__doc__, has_old=True, rounds=7)
+    parts = ["near-cache", "rate", "embedded"]
+    parser.add_argument("--only", nargs="+", choices=parts, default=parts)
+    comparison.run(parser.parse_args(), main)

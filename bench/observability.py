@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Measures what the latency histograms and tracing at 1 % cost GET and SET.
 
-    make bench-observability OLD=/usr/local/bin/grepvine
-    make bench-observability OLD=/usr/local/bin/grepvine BENCH_FLAGS='--seconds 60 --only one'
+    make bench ONLY=observability OLD=/usr/local/bin/grepvine
+    make bench ONLY=observability OLD=/usr/local/bin/grepvine BENCH_FLAGS='--only one'
 
 OLD is a build without histograms. It, this build, and this build with a local trace sink run side
 by side on one core, and valkey-benchmark, which must be on PATH, runs on another. The result is
@@ -20,16 +20,14 @@ import concurrent.futures
 import contextlib
 import http.server
 import itertools
-import shutil
 import statistics
-import subprocess
-import sys
 import threading
 import time
 
-sys.dont_write_bytecode = True
-import comparison  # noqa: E402
-from comparison import HOST, Failure, print_table  # noqa: E402
+from harness import BINARY, HOST, Failure, wait_until
+from support import comparison
+from support.comparison import print_table
+from support.valkey import benchmark
 
 KEYS = 50_000
 LIMIT = 2.0
@@ -79,14 +77,8 @@ def start_sink(stack):
 
 def load(cluster, command, depth, requests):
     """Runs the commands, and returns the CPU time that the servers used, in seconds."""
-    start = sum(comparison.cpu_times(cluster))
-    done = subprocess.run(
-        ["valkey-benchmark", "-p", str(cluster.members[0].resp), "-c", "50", "-P", str(depth),
-         "-r", str(KEYS), "-n", str(requests), "--csv", *COMMANDS[command]],
-        capture_output=True, text=True, timeout=300)
-    if done.returncode:
-        raise Failure(f"{command} failed at depth {depth}: {done.stderr[-300:]}")
-    return sum(comparison.cpu_times(cluster)) - start
+    return comparison.timed(
+        cluster, benchmark, cluster.members[0], depth, KEYS, requests, *COMMANDS[command]).cpu
 
 
 def run_case(clusters, case, command, rounds):
@@ -107,8 +99,7 @@ def check_instruments(clusters):
         if bool(cluster.members[0].metrics().get(series)) == is_old:
             raise Failure(f"the {name} build {'has' if is_old else 'lacks'} histograms")
     node = clusters["traced"].members[0]
-    comparison.wait_until(
-        "spans are exported", 15, lambda: node.metrics().get("trace_spans_exported_total"))
+    wait_until("spans are exported", lambda: node.metrics().get("trace_spans_exported_total"))
 
 
 def run_trial(options, builds, cases, samples):
@@ -148,13 +139,12 @@ def report(samples, goals):
 
 
 def measure(options, stack, goals):
-    comparison.print_versions(options, comparison.first_line("valkey-benchmark", "--version"))
     tracing = [
         "--trace-endpoint", start_sink(stack), "--trace-sample", "1%",
         "--trace-max-rate", str(TRACES_PER_SECOND)]
     builds = collections.deque([
-        ("old", [options.old]), ("control", [options.old]), ("new", [comparison.DEFAULT_BINARY]),
-        ("traced", [comparison.DEFAULT_BINARY, *tracing])])
+        ("old", [options.old]), ("control", [options.old]), ("new", [BINARY]),
+        ("traced", [BINARY, *tracing])])
     cases = [case for case in CASES if options.only in case.setup]
     samples, start = collections.defaultdict(list), time.monotonic()
     for trials in itertools.count(1):
@@ -167,16 +157,14 @@ def measure(options, stack, goals):
 
 
 def main():
-    parser = comparison.argument_parser(__doc__)
+    parser = comparison.argument_parser(__doc__, has_old=True)
     parser.add_argument("--seconds", type=int, default=290, help="the time for all trials")
     parser.add_argument("--rounds", type=int, default=3, help="the length of a case, in rounds")
     parser.add_argument("--only", default="", choices=["one", "three"], help="number of nodes")
     options = parser.parse_args()
     if not options.old:
         parser.error("a build without histograms is required (OLD or --old)")
-    if not shutil.which("valkey-benchmark"):
-        parser.error("valkey-benchmark is not on PATH; conda-forge's valkey-server provides it")
-    comparison.run(options, measure)
+    comparison.run(options, measure, "valkey-benchmark")
 
 
 if __name__ == "__main__":

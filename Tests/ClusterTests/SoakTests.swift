@@ -4,7 +4,7 @@ import GrepvineTransport
 import Testing
 
 extension ClusterTests {
-    /// Short versions of the half-hour runs in `bench/replication/kpi.py`.
+    /// Short versions of the half-hour runs in `Tests/System/test_replication.py`.
     @Suite("Soak tests")
     struct Soak {
         /// Returns a node's metric samples, keyed by name and labels.

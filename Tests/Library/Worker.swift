@@ -2,7 +2,7 @@ import Foundation
 import GrepvineClient
 import GrepvineServer
 
-/// One of the three processes of `Scripts/library-test.py`, each with an embedded node.
+/// One of the three processes of `Tests/System/test_library.py`, each with an embedded node.
 ///
 /// The arguments are the process's name, its port and the seeds. It reads one command per line:
 /// `call KEY COUNT` starts concurrent calls, and `finish` ends this process's computation, whose

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from harness import BINARY, Cluster, ProcessGroup, installing, require
+from harness import BINARY, ROOT, Cluster, ProcessGroup, installing, require
 
 # Like Ctrl-C, SIGTERM lets the fixtures stop their processes.
 signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -59,3 +59,23 @@ def certs(tmp_path):
     """The directory `certs`, with the certificates and keys of a secure cluster."""
     require(BINARY, "certs", "create", tmp_path / "certs")
     return tmp_path / "certs"
+
+
+@pytest.fixture(scope="session")
+def dist():
+    """The output of `make dist`. DIST names a directory that has it already."""
+    if "DIST" not in os.environ:
+        require("make", "-C", ROOT, "dist", timeout=3600)
+    return ROOT / os.environ.get("DIST", "dist")
+
+
+@pytest.fixture
+def archive(dist):
+    [path] = dist.glob("grepvine-*.tar.gz")
+    return path
+
+
+@pytest.fixture
+def package(dist):
+    [path] = dist.glob("grepvine_*.deb")
+    return path

@@ -1,0 +1,1 @@
+"""The manifests in deploy/kubernetes, under an emulation of Kubernetes."""

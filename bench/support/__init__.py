@@ -1,0 +1,1 @@
+"""Code that benchmarks share. `make bench` puts the harness of Tests/System on their path."""
