@@ -30,7 +30,8 @@ struct MonitoredMetricsTests {
         "every metric that the file names is exported by a node",
         arguments: [
             "deploy/grafana/dashboard.json", "deploy/prometheus/alerts.yml",
-            "deploy/prometheus/alerts-test.yml", "docs/monitoring.md", "docs/troubleshooting.md",
+            "deploy/prometheus/alerts-test.yml", "docs/operations/monitoring.md",
+            "docs/operations/troubleshooting.md",
         ])
     func namesExist(_ path: String) throws {
         let text = try String(contentsOf: Self.root.appending(path: path), encoding: .utf8)

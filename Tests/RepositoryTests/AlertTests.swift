@@ -15,14 +15,15 @@ struct AlertTests {
     @Test("each alert links to its own entry in the troubleshooting guide, and each entry has one")
     func runbooks() throws {
         let alerts = try Self.values(of: "alert", in: Self.rules)
-        let guide = MarkdownPage(file: try #require(Repository.file("docs/troubleshooting.md")))
+        let guide = MarkdownPage(
+            file: try #require(Repository.file("docs/operations/troubleshooting.md")))
         let entries = guide.prose.filter { $0.text.hasPrefix("### Grepvine") }
             .map { String($0.text.dropFirst(4)) }
         #expect(alerts.count > 10)
         #expect(entries == alerts)
         #expect(
             try Self.values(of: "runbook_url", in: Self.rules)
-                == alerts.map { "docs/troubleshooting.md#\($0.lowercased())" })
+                == alerts.map { "docs/operations/troubleshooting.md#\($0.lowercased())" })
     }
 
     @Test("each alert has a severity and a rule test")

@@ -99,9 +99,9 @@ struct DocumentTests {
         #expect(unknown == [])
     }
 
-    @Test("every config file setting is documented in docs/operating.md")
+    @Test("every config file setting is documented in docs/operations/operating.md")
     func settingsAreExplained() throws {
-        let rows = try Self.page("docs/operating.md").rows.map(\.cells)
+        let rows = try Self.page("docs/operations/operating.md").rows.map(\.cells)
         let explained = Set(rows.compactMap(\.first).map(Self.normalised))
         let tables = Repository.swiftFiles.filter {
             $0.path.hasPrefix("Sources/grepvine/Settings/SettingTable")

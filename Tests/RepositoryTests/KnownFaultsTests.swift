@@ -23,7 +23,7 @@ struct KnownFaultsTests {
     }
 
     private static func faults() throws -> [Fault] {
-        let file = try #require(Repository.file("docs/known-faults.md"))
+        let file = try #require(Repository.file("docs/internals/regression-tests.md"))
         return MarkdownPage(file: file).rows.map(\.cells).filter { Int($0[0]) != nil }
             .map(Fault.init)
     }

@@ -9,7 +9,7 @@ struct RuleTests {
     }
 
     private static func rules() throws -> [Rule] {
-        let file = try #require(Repository.file("docs/rules.md"))
+        let file = try #require(Repository.file("docs/internals/rules.md"))
         let name = /([A-Z])(\d)(?:–[A-Z](\d))?/
         return MarkdownPage(file: file).rows.compactMap { row in
             guard row.cells.count == 4, let match = row.cells[0].wholeMatch(of: name),
@@ -26,7 +26,7 @@ struct RuleTests {
             .filter { $0.offset % 2 == 1 }.map { String($0.element) }
     }
 
-    @Test("every source and test file listed in docs/rules.md exists")
+    @Test("every source and test file listed in docs/internals/rules.md exists")
     func pathsExist() throws {
         let rules = try Self.rules()
         #expect(rules.flatMap(\.names).count > 40)
@@ -49,7 +49,7 @@ struct RuleTests {
         }
     }
 
-    @Test("every rule cited in a source or test file is in docs/rules.md")
+    @Test("every rule cited in a source or test file is in docs/internals/rules.md")
     func namesAreKnown() throws {
         let known = Set(try Self.rules().flatMap(\.names))
         let unknown = Repository.swiftFiles.flatMap { file in

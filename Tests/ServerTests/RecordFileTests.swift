@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineServer
 
-@Suite("Record files match docs/storage.md")
+@Suite("Record files match docs/internals/storage.md")
 struct RecordFileTests {
     private static func withDirectory(_ body: (String) throws -> Void) throws {
         let url = FileManager.default.temporaryDirectory

@@ -1,4 +1,4 @@
-// Requests to the node's public HTTP API (docs/http.md).
+// Requests to the node's public HTTP API (docs/reference/http.md).
 
 /** The token of this tab. It is sent only in the Authorization header. */
 export const session = {

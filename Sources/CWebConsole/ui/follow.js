@@ -1,4 +1,4 @@
-// The matches that are written while the page is open, newest first (docs/changes.md).
+// The matches that are written while the page is open, newest first (docs/guides/changes.md).
 import { disconnected, pause, records, untilVisible } from "./api.js";
 import { badge, errorNotice, fill, h, notice, patch } from "./dom.js";
 import { count, number, timeOfDay, timeOfVersion } from "./format.js";

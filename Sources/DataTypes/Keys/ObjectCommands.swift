@@ -44,7 +44,7 @@ extension TransactionContext {
         },
     ]
 
-    /// The size of a record's header and its key index entry, in bytes (docs/operating.md).
+    /// Bytes of a record's header and its key index entry (docs/operations/operating.md).
     private static let recordOverhead = 58
 }
 

@@ -1,6 +1,6 @@
 /// The version numbers that a node reports to clients and in metrics.
 package enum ServerVersion {
-    /// The version of Grepvine. A release sets it together with `date` (docs/releasing.md).
+    /// The version of Grepvine. A release sets it with `date` (docs/internals/releasing.md).
     package static let version = "0.1.0"
     /// The day of the release, for the manual page.
     package static let date = "2026-12-26"

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineTransport
 
 /// The encoder of a change feed or a followed grep as JSON Lines, for HTTP and the command line.
-/// `docs/http.md` describes the records.
+/// `docs/reference/http.md` describes the records.
 ///
 /// A stream is written in steps of bounded size, because one hit or value can be very large.
 package struct ChangeJSONLinesEncoder {

@@ -1,5 +1,5 @@
 /// The encoded sections of a segment's trigram index. All integers are little-endian, and the
-/// storage layer adds a checksum to each section (docs/storage.md).
+/// storage layer adds a checksum to each section (docs/internals/storage.md).
 package struct SegmentIndexParts: Hashable, Sendable {
     /// Five 32-bit fields: bytes covered, the numbers of documents, slices and trigrams, and the
     /// digest of the case-folding table.

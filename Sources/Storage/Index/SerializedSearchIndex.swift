@@ -1,6 +1,6 @@
 import CPOSIX
 
-/// The serialised search index of one segment: a list of checksummed parts (see docs/storage.md).
+/// The serialised search index of one segment, in checksummed parts (docs/internals/storage.md).
 /// It is immutable and is shared with the segment's snapshots. The parts are opaque here; the
 /// search module defines their contents.
 package final class SerializedSearchIndex: Sendable {
