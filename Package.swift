@@ -48,8 +48,8 @@ let unoptimised = common + [.unsafeFlags(["-Onone"])]
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
-        name: "\(name)Tests", dependencies: dependencies, path: "Tests/\(name)Tests",
-        exclude: exclude, swiftSettings: unoptimised)
+        name: "\(name)Tests", dependencies: dependencies + ["ProcessTestSupport"],
+        path: "Tests/\(name)Tests", exclude: exclude, swiftSettings: unoptimised)
 }
 
 /// What all that belongs to a node stands on.
@@ -193,6 +193,7 @@ let package = Package(
         tests(
             "Cluster",
             ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
+        .testTarget(name: "ProcessTestSupport", swiftSettings: unoptimised),
         tests("Repository", []),
         tests(
             "CommandLine",

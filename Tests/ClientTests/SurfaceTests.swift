@@ -1,4 +1,5 @@
 import Foundation
+import ProcessTestSupport
 import Testing
 
 /// Tests the API that applications see, by compiling code outside the package, where only public
@@ -63,19 +64,16 @@ struct SurfaceTests {
         }
     }
 
-    /// Uses `popen`, because Foundation's `Process` (Swift 6.3.1) has crashed the test process.
     private func runCompiler(on file: URL, _ options: [String]) throws -> String {
-        let arguments =
+        let arguments: [String] =
             [
-                "swiftc", "-swift-version", "6", "-warnings-as-errors",
+                "-swift-version", "6", "-warnings-as-errors",
                 "-enable-upcoming-feature", "MemberImportVisibility",
                 "-module-cache-path", folder.appendingPathComponent("cache").path,
                 "-I", Self.products.appendingPathComponent("Modules").path, "-I", folder.path,
             ] + Self.moduleMapFlags + options + [file.path]
-        let words = arguments.map { "'" + $0.replacingOccurrences(of: "'", with: #"'\''"#) + "'" }
-        let pipe = try #require(popen(words.joined(separator: " ") + " 2>&1", "re"))
-        let output = FileHandle(fileDescriptor: fileno(pipe)).readDataToEndOfFile()
-        let status = pclose(pipe)
+        let compiler = try ChildProcessStream("swiftc", arguments, includesErrors: true)
+        let (status, output) = try compiler.finish()
         return status == 0 ? "" : "status \(status): \(String(decoding: output, as: UTF8.self))"
     }
 

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import ProcessTestSupport
 
 /// A bridge that connects nodes in separate network namespaces, so that packets can be dropped in
 /// one direction. Requires root and iproute2. The namespaces are deleted on deinit.
@@ -72,15 +73,7 @@ final class NamespaceNetwork {
     }
 
     private static func call(_ arguments: [String]) throws -> (code: Int32, output: String) {
-        let process = Process()
-        let pipe = Pipe()
-        process.executableURL = URL(fileURLWithPath: tool)
-        process.arguments = arguments
-        process.standardOutput = pipe
-        process.standardError = pipe
-        try process.run()
-        let output = pipe.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        return (process.terminationStatus, String(decoding: output, as: UTF8.self))
+        let (code, output) = try ChildProcessStream(tool, arguments, includesErrors: true).finish()
+        return (code, String(decoding: output, as: UTF8.self))
     }
 }

@@ -1,5 +1,6 @@
 import Foundation
 import Glibc
+import ProcessTestSupport
 
 /// A child process, `grepvine` by default, whose output goes to a file. The process is killed on
 /// deinit.
@@ -8,12 +9,7 @@ final class ServerProcess {
     private let log: String
     private var status: Int32?
 
-    /// Path of the `grepvine` binary built with the tests, unless `GREPVINE_BINARY` overrides it.
-    static let binary: String = {
-        if let path = ProcessInfo.processInfo.environment["GREPVINE_BINARY"] { return path }
-        let own = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
-        return own.deletingLastPathComponent().appendingPathComponent("grepvine").path
-    }()
+    static let binary = ChildProcessStream.binary
 
     /// - Parameter environment: Variables to add to this process's environment, from which the
     ///   `GREPVINE_` variables are removed first.

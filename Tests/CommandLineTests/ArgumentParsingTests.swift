@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import ProcessTestSupport
 import Testing
 
 @testable import grepvine

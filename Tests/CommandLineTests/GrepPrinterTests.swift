@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineSearch
+import ProcessTestSupport
 import Testing
 
 @testable import grepvine
@@ -166,18 +167,8 @@ enum Ripgrep {
                 at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
             try Data(document.text).write(to: file)
         }
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: try #require(path))
-        process.arguments =
-            ["--no-config", "--sort", "path"] + flags + documents.map(\.key).sorted()
-        process.currentDirectoryURL = folder
-        let pipe = Pipe()
-        process.standardOutput = pipe
-        process.standardError = FileHandle.nullDevice
-        process.standardInput = FileHandle.nullDevice
-        try process.run()
-        let bytes = [UInt8](pipe.fileHandleForReading.readDataToEndOfFile())
-        process.waitUntilExit()
-        return (process.terminationStatus, bytes)
+        let arguments = ["--no-config", "--sort", "path"] + flags + documents.map(\.key).sorted()
+        let result = try ChildProcessStream(try #require(path), arguments, in: folder).finish()
+        return (result.code, Array(result.output))
     }
 }

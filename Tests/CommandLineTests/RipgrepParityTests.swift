@@ -1,4 +1,5 @@
 import Foundation
+import ProcessTestSupport
 import Testing
 
 /// Runs the grepvine binary and ripgrep on the same files with the same flags. The output,

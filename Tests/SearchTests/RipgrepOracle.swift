@@ -1,4 +1,5 @@
 import Foundation
+import ProcessTestSupport
 
 /// Runs ripgrep over documents in a temporary folder.
 final class RipgrepOracle {
@@ -26,21 +27,11 @@ final class RipgrepOracle {
 
     /// Returns the matching lines of each document, or nil if ripgrep rejects the pattern.
     func found(_ pattern: String, options: String) throws -> [[FoundLine]]? {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: Self.path ?? "rg")
-        process.currentDirectoryURL = folder
-        process.arguments =
+        let arguments: [String] =
             ["-a", "-uuu", "--no-config", "-j1", "-E", "none", "--json"]
             + options.map { "-\($0)" } + ["-e", pattern, "."]
-        let output = Pipe()
-        process.standardOutput = output
-        process.standardError = FileHandle.nullDevice
-        process.standardInput = FileHandle.nullDevice
-        try process.run()
-        let data = output.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
-        guard process.terminationStatus != 2 else { return nil }
-        return try parse(data)
+        let result = try ChildProcessStream(Self.path ?? "rg", arguments, in: folder).finish()
+        return result.code == 2 ? nil : try parse(result.output)
     }
 
     private func parse(_ data: Data) throws -> [[FoundLine]] {

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineSimulation
+import ProcessTestSupport
 import Testing
 
 @Suite("Determinism of the simulator")
@@ -29,20 +30,12 @@ struct DeterminismTests {
 
     /// Returns the output of `grepvine-sim` for a seed, without the timing line.
     private static func output(of seed: Int) throws -> String {
-        let process = Process()
-        let pipe = Pipe()
-        process.executableURL = tool
-        process.arguments = ["--seed", "\(seed)"]
-        process.standardOutput = pipe
-        process.standardError = FileHandle.nullDevice
-        try process.run()
-        let data = pipe.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
+        let data = try ChildProcessStream(tool.path, ["--seed", "\(seed)"]).finish().output
         let lines = String(decoding: data, as: UTF8.self).split(separator: "\n")
         return lines.filter { !$0.contains(" seeds in ") }.joined(separator: "\n")
     }
 
-    /// The `grepvine-sim` binary, which is built next to the test executable.
-    private static let tool = URL(fileURLWithPath: "/proc/self/exe").resolvingSymlinksInPath()
+    /// The `grepvine-sim` binary, which is built next to `grepvine`.
+    private static let tool = URL(fileURLWithPath: ChildProcessStream.binary)
         .deletingLastPathComponent().appendingPathComponent("grepvine-sim")
 }

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import ProcessTestSupport
 import Testing
 
 @testable import GrepvineSimulation
@@ -69,17 +70,8 @@ struct GrepVersusRipgrepTests {
     }
 
     private static func ripgrep(_ pattern: String, in folder: URL) throws -> [String] {
-        let process = Process()
-        process.executableURL = URL(fileURLWithPath: "/usr/bin/rg")
-        process.currentDirectoryURL = folder
-        process.arguments = [
-            "--no-config", "-a", "-n", "--no-heading", "-uuu", "-e", pattern, ".",
-        ]
-        let output = Pipe()
-        process.standardOutput = output
-        try process.run()
-        let bytes = output.fileHandleForReading.readDataToEndOfFile()
-        process.waitUntilExit()
+        let arguments = ["--no-config", "-a", "-n", "--no-heading", "-uuu", "-e", pattern, "."]
+        let bytes = try ChildProcessStream("/usr/bin/rg", arguments, in: folder).finish().output
         return bytes.split(separator: UInt8(ascii: "\n"))
             .map { String(decoding: $0.dropFirst(2), as: UTF8.self) }.sorted()
     }

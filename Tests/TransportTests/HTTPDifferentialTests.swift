@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import ProcessTestSupport
 import Testing
 
 @testable import GrepvineTransport
@@ -55,12 +56,9 @@ struct HTTPDifferentialTests {
         let lines = inputs.map { Data($0).base64EncodedString() + "\n" }
         try Data(lines.joined().utf8).write(to: file)
         defer { try? FileManager.default.removeItem(at: file) }
-        let (process, output) = (Process(), Pipe())
-        process.executableURL = URL(filePath: "/usr/bin/python3")
-        process.arguments = ["-c", script, file.path]
-        process.standardOutput = output
-        try process.run()
-        let data = output.fileHandleForReading.readDataToEndOfFile()
+        let python = try ChildProcessStream("/usr/bin/python3", ["-c", script, file.path])
+        let (code, data) = try python.finish()
+        try #require(code == 0, "Python failed; `make deps` installs h11")
         let results = try JSONDecoder().decode([[String]].self, from: data)
         try #require(results.count == inputs.count)
         return results
