@@ -82,7 +82,7 @@ struct BatchTests {
 
     @Test(
         "a batch that makes progress outlasts the default timeout, but not its own",
-        arguments: [nil, Duration.seconds(8)])
+        arguments: [nil, Duration.seconds(1)])
     func progress(_ timeout: Duration?) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }

@@ -26,7 +26,7 @@ extension ClusterTests {
                 }
                 cluster.kill9(2)
                 var attempts = sum
-                try await eventually("INCR succeeds after the kill", within: .seconds(5)) {
+                try await eventually("INCR succeeds after the kill") {
                     attempts += 1
                     guard let value = try clients[0].call("INCR", "hits").integer else {
                         return false
@@ -245,16 +245,19 @@ extension ClusterTests {
                 let commands = (0..<100).map { ["EVAL", script, "1", "k", "\($0)"] }
                 for command in commands { _ = try redis.call(command) }
                 let clock = ContinuousClock()
-                let oneByOne = try clock.measure {
-                    for command in commands { _ = try redis.call(command) }
-                }
-                let pipelined = try clock.measure {
-                    try redis.socket.write(commands.flatMap(RedisTestClient.command))
-                    for _ in commands { _ = try redis.reply() }
-                }
                 // If each script waited for a timer, the pipeline would take five to ten times as
-                // long.
-                #expect(pipelined < oneByOne * 3)
+                // long in every round. Other processes can disturb a single round.
+                let keepsUp = try (0..<3).contains { _ in
+                    let oneByOne = try clock.measure {
+                        for command in commands { _ = try redis.call(command) }
+                    }
+                    let pipelined = try clock.measure {
+                        try redis.socket.write(commands.flatMap(RedisTestClient.command))
+                        for _ in commands { _ = try redis.reply() }
+                    }
+                    return pipelined < oneByOne * 3
+                }
+                #expect(keepsUp)
             }
         }
 

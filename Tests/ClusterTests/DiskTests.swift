@@ -119,8 +119,8 @@ extension ClusterTests {
             try await Self.run("batch", arguments: ["--hints-memory", "0"]) { cluster in
                 let first = try cluster.redis(0)
                 for number in 0..<500 { _ = try first.call("SET", "early:\(number)", "needle") }
-                // A node that has just started has not yet recorded that it is in sync.
-                try await Task.sleep(for: .seconds(3))
+                // The node must be in sync, so that its last checkpoint says so.
+                try await Self.awaitSync(cluster)
                 try cluster.process(1).signal(SIGTERM)
                 _ = try await eventually("it ends") { try cluster.process(1).exitCode }
                 for number in 0..<3000 {

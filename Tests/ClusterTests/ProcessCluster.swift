@@ -125,7 +125,7 @@ final class ProcessCluster {
 
     static func http(
         port: UInt16, _ path: String, method: String = "GET", header: String? = nil,
-        body content: String = "", timeout: Duration = .seconds(2)
+        body content: String = "", timeout: Duration = .seconds(8)
     ) throws -> (status: Int, body: String) {
         let socket = try TCPSocket(port: port, timeout: timeout)
         let length = method == "GET" ? nil : "Content-Length: \(content.utf8.count)"

@@ -1,3 +1,4 @@
+import GrepvineClient
 import GrepvineTransport
 import Testing
 
@@ -11,14 +12,19 @@ extension ClusterTests {
                 for key in 0..<1000 { try #require(try redis.call("SET", "k:\(key)", "v") == .ok) }
                 for index in [1, 2] {
                     cluster.kill9(index)
-                    try await Task.sleep(for: .seconds(1))
+                    try await eventually("n1 suspects the killed node") {
+                        let members = try await withClient(cluster.proxy(0)) {
+                            try await $0.members()
+                        }
+                        return members.contains { $0.liveness != .alive }
+                    }
                     try cluster.start(index)
                     // Poll from before the peers notice the restart until the node has recovered.
-                    let end = ContinuousClock.now + .milliseconds(1500)
-                    while ContinuousClock.now < end {
-                        try #require(try redis.call("DBSIZE").integer == 1000)
+                    try await eventually("the node is ready", within: .seconds(60)) { () -> Bool in
+                        for _ in 0..<20 { #expect((try? redis.call("DBSIZE"))?.integer == 1000) }
+                        #expect((try? redis.call("KEYS", "k:*"))?.elements?.count == 1000)
+                        return try cluster.http(index, "/readyz").status == 200
                     }
-                    try #require(try redis.call("KEYS", "k:*").elements?.count == 1000)
                     try await cluster.waitReady()
                 }
             }
