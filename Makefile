@@ -7,7 +7,6 @@ SIM_FLAGS ?=
 BENCH_FLAGS ?=
 # Directory of the grep benchmark corpus, which is downloaded when it is first needed.
 CORPUS ?= corpus
-TEST_FLAGS ?=
 # The previous release's binary for the upgrade test, which otherwise builds it, and for the
 # benchmarks that compare two builds.
 OLD ?=
@@ -20,14 +19,17 @@ PREFIX ?= /usr/local
 
 # Package.swift then treats warnings as errors.
 export WARNINGS_AS_ERRORS = 1
-# All targets use the same flags, so that they share build products.
-BUILD_FLAGS = --explicit-target-dependency-import-check error
-# Tests use the optimised build, in which simulations run five times faster. They need
-# -enable-testing in every module. The optimisation flags are in Package.swift.
-RELEASE_FLAGS = $(BUILD_FLAGS) -c release -Xswiftc -enable-testing $(DEBUG_INFO)
-# Backtraces and profiles need only line tables. Full debug info takes a fifth of the build time.
+export SWIFT
+# Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
-RELEASED = $$($(SWIFT) build $(RELEASE_FLAGS) --show-bin-path)
+# All targets use one of two sets of flags, so that they share build products (docs/decisions/0129).
+DEBUG_FLAGS = $(DEBUG_INFO) -Xswiftc -index-ignore-system-modules -Xswiftc -use-ld=lld \
+	-Xswiftc -driver-batch-size-limit -Xswiftc 100
+# The thorough tests are linked with the optimised modules, which needs -enable-testing. The
+# optimisation flags are in Package.swift.
+RELEASE_FLAGS = $(DEBUG_INFO) -c release -Xswiftc -enable-testing
+DEBUG_PRODUCTS = .build/debug
+RELEASED = $(CURDIR)/.build/release
 # Instrumented modules have their own build directory. SwiftPM passes the sanitizers one by one, in
 # any order, and the Swift compiler uses only its last -sanitize, so the last one names both.
 FUZZ_FLAGS = --scratch-path .build/fuzz --sanitize address --sanitize fuzzer \
@@ -35,22 +37,27 @@ FUZZ_FLAGS = --scratch-path .build/fuzz --sanitize address --sanitize fuzzer \
 FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples bench)
 
 .DEFAULT_GOAL := help
-.PHONY: help deps build release install quick test lint format sim model fuzz check demo \
-	dist system-test docs bench dashboard grep-parity portable-test clean
+.PHONY: help deps build release install release-all test thorough-test lint format sim model fuzz \
+	check demo dist system-test docs bench dashboard grep-parity portable-test clean
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-19s %s\n", $$1, $$2 }'
+	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
 
 deps: ## install missing Debian packages (libraries and test tools)
 	@Scripts/install-packages.sh pkg-config zlib1g-dev libmsgpack-dev libssl-dev liblua5.1-0-dev \
-		lua-cjson-dev libcurl4-openssl-dev \
+		lua-cjson-dev libcurl4-openssl-dev libjemalloc2 \
 		ripgrep redis-tools python3-redis python3-h11 python3-jsonschema iproute2 curl
 
-build: deps ## build all targets and tests in debug mode
-	$(SWIFT) build $(BUILD_FLAGS) --build-tests
+build: deps ## build grepvine, the simulator and the tests in debug mode
+	@Scripts/build.sh "the tests" $(DEBUG_FLAGS) --product grepvinePackageTests
 
 release: deps ## build only the optimised grepvine binary
-	$(SWIFT) build $(RELEASE_FLAGS) --product grepvine
+	@Scripts/build.sh "the optimised binary" $(RELEASE_FLAGS) --product grepvine
+
+# Also builds the simulator, the snippets and the example, and checks the imports of every target.
+release-all: deps
+	@Scripts/build.sh "all optimised products" $(RELEASE_FLAGS) \
+		--explicit-target-dependency-import-check error
 
 install: release ## install the binary, manual page and shell completions under PREFIX
 	Scripts/install.sh "$(RELEASED)/grepvine" "$(DESTDIR)$(PREFIX)"
@@ -59,35 +66,30 @@ dist: release ## build the release archive, the Debian package and their checksu
 	@Scripts/install-packages.sh binutils dpkg-dev
 	Scripts/dist.sh "$(RELEASED)" dist
 
-quick: build ## run most of the tests (under a minute)
-	@Scripts/test.sh $(SWIFT) test $(BUILD_FLAGS) --skip-build \
-		--skip "$$(grep '^[A-Z]' Tests/thorough.txt | paste -s -d '|')" $(TEST_FLAGS)
+test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests
+	@Tests/Tools/test.sh $(DEBUG_PRODUCTS)/grepvinePackageTests.xctest '$(or $(ONLY),quick)'
 
-test: deps ## run all tests against the optimised build
-	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
-ifeq ($(TEST_FLAGS),)
-	Scripts/all-tests.sh "$(RELEASED)"
-else
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --skip-build $(TEST_FLAGS)
-endif
+thorough-test: build release-all ## run the remaining tests against the optimised build; ONLY=REGEX
+	@Tests/Tools/link-tests.sh $(DEBUG_PRODUCTS)/optimised-tests \
+		$(foreach product,grepvine grepvine-sim,"$(RELEASED)/$(product).product/Objects.LinkFileList")
+	@GREPVINE_BINARY="$(RELEASED)/grepvine" \
+		Tests/Tools/test.sh $(DEBUG_PRODUCTS)/optimised-tests '$(or $(ONLY),thorough)'
 
-portable-test: deps ## run the client's tests on poll and a pipe, compiled as strict POSIX
-	$(SWIFT) build $(RELEASE_FLAGS) --build-tests
-	Scripts/portable-test.sh "$(RELEASED)"
+portable-test: build ## run the client's tests on poll and a pipe, compiled as strict POSIX
+	@Tests/Tools/portable-test.sh $(DEBUG_PRODUCTS)
 
 docs: deps ## build the Swift documentation with DocC into .build/documentation
-	$(SWIFT) build $(BUILD_FLAGS) --target GrepvineTesting
-	Scripts/docs.sh "$$($(SWIFT) build $(BUILD_FLAGS) --show-bin-path)" .build/documentation
+	@Scripts/build.sh "the libraries" $(DEBUG_FLAGS) --target GrepvineTesting
+	Scripts/docs.sh "$$(realpath $(DEBUG_PRODUCTS))" .build/documentation
 
 lint: ## check source formatting
-	$(SWIFT) format lint --recursive --strict $(FORMATTED)
+	$(SWIFT) format lint --parallel --recursive --strict $(FORMATTED)
 
 format: ## format all Swift sources in place
-	$(SWIFT) format --recursive --in-place $(FORMATTED)
+	$(SWIFT) format --parallel --recursive --in-place $(FORMATTED)
 
 sim: deps ## run the cluster simulator; make sim SEEDS=17 replays one seed
-	$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-sim
+	@Scripts/build.sh "the simulator" $(RELEASE_FLAGS) --product grepvine-sim
 	"$(RELEASED)/grepvine-sim" --seeds $(SEEDS) $(SIM_FLAGS)
 
 model: ## model-check the protocol for moving partitions with spin
@@ -124,19 +126,17 @@ dashboard: $(SYSTEM_VENV)/installed ## generate deploy/grafana/dashboard.json fr
 	$(SYSTEM_VENV)/bin/python -B deploy/grafana/dashboard.py > .build/dashboard.json
 	mv .build/dashboard.json deploy/grafana/dashboard.json
 
-# Fewer seeds than `make sim` runs, to keep CI short.
-check: SEEDS = 1..200
-check: lint test portable-test sim ## run the CI checks: lint, test, portable-test and sim
+# The formatter runs beside the optimised build, which often leaves a core idle. The last step does
+# not ask for the builds again, and runs fewer seeds than `make sim` does.
+check: test ## run what CI runs: lint, all Swift tests, the system tests and 200 simulator seeds
+	@$(MAKE) --no-print-directory --jobs 2 lint release-all
+	@$(MAKE) --no-print-directory --jobs 1 $(addprefix --old-file=,build release release-all) \
+		thorough-test portable-test system-test sim SEEDS=1..200
 
-# The demo uses the debug build, which compiles much faster and is shared with `make quick`, unless
-# only the optimised build exists.
-DEMO_BUILD = $(firstword $(wildcard .build/debug/grepvine .build/release/grepvine))
-DEMO_FLAGS = $(if $(findstring release,$(DEMO_BUILD)),$(RELEASE_FLAGS),$(BUILD_FLAGS))
 demo: deps ## start three nodes, load and search documents, kill one node and add one
-	@test -n "$(DEMO_BUILD)" || echo "Building first, which takes about four minutes" \
-		"on two cores; the demo itself takes about a minute."
-	$(SWIFT) build $(DEMO_FLAGS) --product grepvine
-	GREPVINE_BINARY="$$($(SWIFT) build $(DEMO_FLAGS) --show-bin-path)/grepvine" \
+	@Scripts/build.sh "grepvine, which takes a few minutes the first time" $(DEBUG_FLAGS) \
+		--product grepvine
+	@GREPVINE_BINARY="$(abspath $(DEBUG_PRODUCTS))/grepvine" \
 		PYTHONPATH=Tests/System Examples/demo.py
 
 BENCHMARKS = grep $(basename $(notdir $(wildcard bench/*.py)))
@@ -147,11 +147,10 @@ bench: ## run benchmarks; ONLY=list shows their names, and OLD=path adds a secon
 	$(if $(filter library,$(CHOSEN)),$(SWIFT) build $(RELEASE_FLAGS) --product grepvine-bench-library)
 	GREPVINE_BINARY="$(RELEASED)/grepvine" CORPUS="$(CORPUS)" bench/run.sh "$(CHOSEN)" $(BENCH_FLAGS)
 
-grep-parity: release ## check 200 patterns and 60 flags against ripgrep on the corpus
+grep-parity: ## check 200 patterns and 60 flags against ripgrep on the corpus
 	bench/corpus.sh "$(CORPUS)"
-	GREPVINE_BINARY="$(RELEASED)/grepvine" \
-	GREPVINE_GREP_TREE="$(abspath $(CORPUS))/tree" \
-		Scripts/test.sh $(SWIFT) test $(RELEASE_FLAGS) --filter RipgrepParityTests
+	@GREPVINE_GREP_TREE="$(abspath $(CORPUS))/tree" TEST_TIMEOUT=0 \
+		$(MAKE) --no-print-directory thorough-test ONLY=RipgrepParityTests
 
 clean: ## remove build products
 	$(SWIFT) package clean

@@ -91,12 +91,12 @@ final class TCPSocket {
 
 /// Finds unused loopback ports below the system's ephemeral port range.
 enum LoopbackPort {
-    /// The ports of this process. The shards of `Scripts/all-tests.sh` have separate ranges, so
+    /// The ports of this process. The processes of `Tests/Tools/test.sh` have separate ranges, so
     /// that none takes the port of a node that another has stopped and will start again.
     private static let range: Range<UInt16> = {
         let shard = getenv("GREPVINE_TEST_SHARD").flatMap { UInt16(String(cString: $0)) }
-        let first = 20_000 + 4000 * (shard ?? 0)
-        return first..<first + 3900
+        let first = 20_000 + 1000 * (shard ?? 0)
+        return first..<first + 990
     }()
 
     static func address(_ port: UInt16, host: UInt32 = 1) -> sockaddr_in {

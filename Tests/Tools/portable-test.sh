@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Tests the client on the POSIX-only variant of its C shim, which Linux does not otherwise use.
-#   Scripts/portable-test.sh PRODUCTS    the directory in which SwiftPM has built the tests
+#   Tests/Tools/portable-test.sh PRODUCTS    the directory of the debug build of the tests
 # The Swift code is the same on every system, so only the shim is compiled again, and the tests are
 # linked with it. The nodes that they start are the ordinary grepvine binary.
 set -euo pipefail
 [ $# -eq 1 ] || { sed -n '2,3s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 products=$(cd "$1" && pwd)
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
@@ -18,25 +18,23 @@ suites=(
     ClusterTests.ClusterTests/ClientSockets
 )
 
+mkdir "$work/CPOSIX.build"
 for source in Sources/CPOSIX/*.c; do
     "${CC:-clang}" -std=c11 -pedantic -Wall -Wextra -Werror -O2 -fPIC -D_POSIX_C_SOURCE=200809L \
         -DGREPVINE_POSIX_ONLY -ISources/CPOSIX/include -c "$source" \
-        -o "$work/$(basename "$source").o"
+        -o "$work/CPOSIX.build/$(basename "$source").o"
 done
-grep -v '/CPOSIX\.build/' "$products/grepvinePackageTests.product/Objects.LinkFileList" \
-    > "$work/objects"
-"${SWIFTC:-swiftc}" -emit-executable -o "$work/tests" "@$work/objects" "$work"/*.o \
-    -llua5.1 -llua5.1-cjson -Xlinker --strip-debug
-if nm --undefined-only "$work/tests" | grep -E 'epoll|eventfd|accept4'; then
+printf '%s\n' "$work"/CPOSIX.build/*.o > "$work/objects"
+tests=$products/portable-tests
+Tests/Tools/link-tests.sh "$tests" "$work/objects"
+if nm --undefined-only "$tests" | grep -E 'epoll|eventfd|accept4'; then
     echo "the portable tests were linked with Linux system calls" >&2
     exit 1
 fi
 
-tests=("$work/tests" --testing-library swift-testing)
-"${tests[@]}" --list-tests > "$work/list"
+"$tests" --testing-library swift-testing --list-tests > "$work/list"
 for suite in "${suites[@]}"; do
     grep -q "^$suite/" "$work/list" || { echo "there is no test suite $suite" >&2; exit 1; }
 done
 filter="^($(IFS='|'; echo "${suites[*]}"))/"
-GREPVINE_BINARY=${GREPVINE_BINARY:-$products/grepvine} \
-    Scripts/test.sh "${tests[@]}" --filter "$filter" --skip SocketTests/edgeTriggered
+Tests/Tools/test.sh "$tests" "$filter" SocketTests/edgeTriggered
