@@ -36,8 +36,9 @@ final class ClusterModeFixture {
         test.node.context.topology = Topology(
             cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 2, replicas: replicas,
             members: members,
-            ownerTable: (0..<Partition.count).flatMap { partition in
-                (0..<replicas).map { UInt16((partition / 64 + $0) % 3) }
+            ownerTable: (0..<Partition.count).flatMap { (partition: Int) -> [UInt16] in
+                let first = partition / 64
+                return (first..<first + replicas).map { UInt16($0 % 3) }
             })
         test.node.context.isSoleOwner = false
         test.node.context.updatePeers()

@@ -29,14 +29,19 @@ struct ChangeMatchTests {
         func text(_ count: Int) -> String {
             (0..<count).map { _ in words.randomElement(using: &random)! }.joined()
         }
-        let commands =
-            [
-                ["RPUSH", "a/list"] + (0..<120).map { _ in text(2) },
-                ["RPUSH", "b/small", "error", "a\tb c", #"App\Jobs"#, json[1]],
-                ["HSET", "a/hash"] + (0..<60).flatMap { ["f\($0)", $0 < 3 ? json[$0] : text(2)] },
-                ["SADD", "b/set", "kelvin", "abc"], ["XADD", "a/stream", "1-0", "f", "user17"],
-                ["SET", "a/expired", "error", "PX", "1"], ["SET", "a/expiring", "abc", "EX", "99"],
-            ] + json.enumerated().map { ["SET", "b/\($0.offset).json", $0.element] }
+        let elements: [String] = (0..<120).map { _ in text(2) }
+        var fields: [String] = []
+        for index in 0..<60 { fields += ["f\(index)", index < 3 ? json[index] : text(2)] }
+        var commands: [[String]] = [
+            ["RPUSH", "a/list"] + elements,
+            ["RPUSH", "b/small", "error", "a\tb c", #"App\Jobs"#, json[1]],
+            ["HSET", "a/hash"] + fields,
+            ["SADD", "b/set", "kelvin", "abc"], ["XADD", "a/stream", "1-0", "f", "user17"],
+            ["SET", "a/expired", "error", "PX", "1"], ["SET", "a/expiring", "abc", "EX", "99"],
+        ]
+        for (index, value) in json.enumerated() {
+            commands.append(["SET", "b/\(index).json", value])
+        }
         fixture.store(commands)
         var keys = commands.map { Key(Array($0[1].utf8)) }
         for number in 0..<290 {
