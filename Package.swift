@@ -31,7 +31,14 @@ let inlining: SwiftSetting = {
 }()
 
 /// Unoptimised vector code is so slow that the grep of the demo would pass its deadline.
-let alwaysOptimised = SwiftSetting.unsafeFlags(["-O"], .when(configuration: .debug))
+/// Optimising the module as a whole is quicker than file by file. With `-num-threads`, the compiler
+/// still writes an object for each file, as SwiftPM expects.
+let alwaysOptimised = SwiftSetting.unsafeFlags(
+    [
+        "-O", "-whole-module-optimization", "-num-threads", "2", "-disable-batch-mode",
+        "-disable-cmo",
+    ],
+    .when(configuration: .debug))
 
 func library(
     _ name: String, safe isSafe: Bool = false, _ dependencies: [Target.Dependency] = [],

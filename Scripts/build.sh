@@ -15,4 +15,5 @@ fi
 
 # On a terminal, SwiftPM shows its progress in a single line.
 [ ! -t 1 ] || exec ${SWIFT:-swift} build "$@"
-${SWIFT:-swift} build "$@" 2>&1 | sed -u -E '/^(\[[0-9]+\/[0-9]+\] |Building for |$)/d'
+${SWIFT:-swift} build "$@" 2>&1 |
+    sed -u -E '/^(\[[0-9]+\/[0-9]+\] |Building for |remark: Incremental compilation |$)/d'

@@ -31,8 +31,8 @@ final class CertificateTests {
         #expect(run.code == .success)
         let names = try FileManager.default.contentsOfDirectory(atPath: path)
         let stems = ["ca", "node", "node-a", "node-10.0.0.2", "admin"]
-        #expect(
-            Set(names) == Set(stems.flatMap { ["\($0).pem", "\($0)-key.pem"] } + ["gossip.key"]))
+        let files: [String] = stems.flatMap { ["\($0).pem", "\($0)-key.pem"] }
+        #expect(Set(names) == Set(files).union(["gossip.key"]))
         for name in names where name.contains("key") {
             let attributes = try FileManager.default.attributesOfItem(atPath: "\(path)/\(name)")
             #expect(attributes[.posixPermissions] as? Int == 0o600, "\(name)")

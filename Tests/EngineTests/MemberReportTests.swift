@@ -92,7 +92,8 @@ struct MemberSettingsTests {
         let reply = cluster.call([["APPEND", "k", value]]).reply
         #expect(reply == ":1000\r\n")
         let limits = cluster.nodes.map { $0.node.context.clusterMaxValueSize }
-        #expect(limits == [8 << 20, 8 << 20, 8 << 20])
+        let usual = 8 << 20
+        #expect(limits == [usual, usual, usual])
         #expect(
             Self.problems(cluster) == [nil, "--max-value-size is 100 bytes, unlike on n1, n3", nil])
     }

@@ -40,6 +40,7 @@ struct MonitoredMetricsTests {
             ($0.hasPrefix("grepvine_") || $0.hasPrefix("process_")) && !$0.hasSuffix("_")
         }
         #expect(!names.isEmpty)
-        #expect(Set(names.map(String.init)).subtracting(Self.exportedNames()) == [])
+        let used: Set<String> = Set(names.map { String($0) })
+        #expect(used.subtracting(Self.exportedNames()) == [])
     }
 }
