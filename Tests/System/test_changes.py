@@ -219,7 +219,7 @@ def test_followers_miss_nothing_through_kills_a_cut_off_a_join_and_a_leave(
             cluster.add(1)
         with fault():
             first.require("leave", second.name)
-            cluster.members.remove(second)
+            cluster.forget(second)
     assert not Copy().catch_up(first, "existing&follow=false").differences(writer.model)
     assert not roaming.catch_up(first).differences(writer.model)
     assert not absent.catch_up(first).differences(writer.model)

@@ -177,7 +177,7 @@ def test_the_opentelemetry_receiver_accepts_gzip_and_requires_its_token(new_clus
     termios.tcsetwinsize(terminal, (60, 200))
     spawn("otel-tui", installing.conda_forge("otel-tui", "0.7.1"), "--host", HOST, "--http", port,
           "--grpc", free_port(), "--disable-internal-metrics",
-          preexec_fn=lambda: os.login_tty(terminal),
+          process_group=None, preexec_fn=lambda: os.login_tty(terminal),
           env=os.environ | {"TERM": "xterm-256color", "AUTH_TOKEN": "let-me-in"})
     wait_until("otel-tui has started", lambda: is_shown(b"Traces"))
     flags = ["--trace-endpoint", f"http://{HOST}:{port}", "--trace-sample", "100%"]

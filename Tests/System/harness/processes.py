@@ -111,9 +111,8 @@ class Process:
 
     def start(self):
         with open(self.log_path, "a") as log:
-            streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-            self.process = subprocess.Popen(
-                list(map(str, self.command)), process_group=0, **streams | self.options)
+            defaults = dict(stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0)
+            self.process = subprocess.Popen(list(map(str, self.command)), **defaults | self.options)
 
     def is_running(self):
         return self.process is not None and self.process.poll() is None
