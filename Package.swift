@@ -62,10 +62,14 @@ func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String
 /// What all that belongs to a node stands on.
 let below: [Target.Dependency] = [
     "GrepvineDistCore", "GrepvineDataTypes", "GrepvineGossip", "GrepvineSearch", "GrepvineStorage",
-    "GrepvineTransport",
+    "GrepvineTransport", "GrepvineJSON", "GrepvineDocuments",
 ]
+/// The layers under `Node` (docs/decisions/0127). The two feature modules compile in parallel.
+let replication = below + ["GrepvineScan", "GrepvineReplication"]
+let features = replication + ["GrepvineQueries", "GrepvineServices"]
+let engine = features + ["GrepvineEngine", "GrepvineReports"]
 /// The modules that make up a node. `GrepvineServer` and the simulator both drive them.
-let nodeModules: [Target.Dependency] = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
+let nodeModules = engine + ["GrepvineFrontends", "GrepvineHTTP"]
 
 /// The pkg-config name of msgpack-c, which locates Homebrew's copy. On Linux the name depends on
 /// the version, so the default search paths are used and the header selects the library to link.
@@ -90,35 +94,39 @@ let package = Package(
     targets: [
         // Pure: values in, values out.
         library("DistCore", safe: true, with: inlining),
+        library("JSON", ["GrepvineDistCore"], with: inlining),
+        library("Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON"], with: inlining),
         library("DataTypes", safe: true, ["GrepvineDistCore"], with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
-        library("Search", safe: true, ["GrepvineDistCore"], with: alwaysOptimised),
+        library(
+            "Search", safe: true, ["GrepvineDistCore", "GrepvineDocuments"],
+            with: alwaysOptimised),
         // Edges: memory and sockets.
         library("Storage", ["GrepvineDistCore", "CPOSIX", "CLinux"], with: inlining),
         library(
-            "Transport", ["GrepvineDistCore", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
+            "Transport",
+            ["GrepvineDistCore", "GrepvineJSON", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
             with: inlining),
         // Whole.
         library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: inlining),
         library(
             "Scan", ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
-        library("Engine", below + ["GrepvineScan"], with: inlining),
-        library("Frontends", below + ["GrepvineScan", "GrepvineEngine"], with: inlining),
         library(
-            "Scripting",
-            [
-                "GrepvineDistCore", "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine",
-                "CLua",
-            ]),
+            "Reports",
+            ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineJSON", "GrepvineTransport"]),
         library(
-            "Server", below + nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"]),
+            "Tools", below + ["GrepvineReports", "GrepvineClient", "CPOSIX", "CLinux", "CZlib"]),
+        library("Replication", below + ["GrepvineScan"], with: inlining),
+        library("Queries", replication, with: inlining),
+        library("Services", replication, with: inlining),
+        library("Engine", features, with: inlining),
+        library("Frontends", engine, with: inlining),
+        library("HTTP", engine),
+        library("Scripting", replication + ["CLua"]),
         library(
-            "Testing",
-            [
-                "GrepvineDistCore", "GrepvineGossip", "GrepvineTransport", "GrepvineEngine",
-                "GrepvineClient", "GrepvineServer",
-            ]),
-        library("Simulation", below + nodeModules),
+            "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"]),
+        library("Testing", nodeModules + ["GrepvineClient", "GrepvineServer"]),
+        library("Simulation", nodeModules),
         // The commit that `grepvine version` prints (docs/decisions/0103).
         .target(
             name: "GrepvineCommit", path: "Sources/Commit",
@@ -127,14 +135,14 @@ let package = Package(
         // Mains.
         .executableTarget(
             name: "grepvine",
-            dependencies: below + nodeModules
+            dependencies: nodeModules
                 + [
                     "GrepvineCommit", "GrepvineClient", "GrepvineScripting", "GrepvineServer",
-                    "CLinux", "CCurl", "CWebConsole", "CZlib",
+                    "GrepvineTools", "CLinux", "CCurl", "CWebConsole", "CZlib",
                 ],
             path: "Sources/grepvine", swiftSettings: common),
         .executableTarget(
-            name: "grepvine-sim", dependencies: ["GrepvineSimulation", "GrepvineEngine"],
+            name: "grepvine-sim", dependencies: nodeModules + ["GrepvineSimulation"],
             path: "Sources/grepvine-sim", swiftSettings: common),
         .executableTarget(
             name: "grepvine-bench-library", dependencies: ["GrepvineClient", "GrepvineTesting"],
@@ -166,25 +174,21 @@ let package = Package(
             providers: [.brew(["msgpack"])]),
         .target(name: "CMsgpack", dependencies: ["CMsgpackLibrary"], path: "Sources/CMsgpack"),
         // Tests mirror Sources.
-        tests("DistCore", ["GrepvineDistCore"]),
+        tests("DistCore", ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"]),
         tests("DataTypes", ["GrepvineDataTypes", "GrepvineDistCore"]),
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
-        tests("Search", ["GrepvineSearch", "GrepvineDistCore"]),
+        tests("Search", ["GrepvineSearch", "GrepvineDistCore", "GrepvineDocuments"]),
         tests("Storage", ["GrepvineStorage", "GrepvineDistCore", "CPOSIX", "CLinux"]),
-        tests(
-            "Transport",
-            ["GrepvineTransport", "GrepvineDistCore", "GrepvineServer", "CMsgpack", "CZlib"]),
+        tests("Transport", below + ["GrepvineServer", "CMsgpack", "CZlib"]),
         // Shared fixtures. Only a test target may use `@testable import` in every kind of build.
         .testTarget(
-            name: "NodeTestSupport", dependencies: below + nodeModules + ["GrepvineScripting"],
+            name: "NodeTestSupport", dependencies: nodeModules + ["GrepvineScripting"],
             path: "Tests/NodeTestSupport", swiftSettings: unoptimised),
-        tests("Scan", below + nodeModules + ["NodeTestSupport"]),
-        tests("Engine", below + nodeModules + ["NodeTestSupport"]),
-        tests("Frontends", below + nodeModules + ["NodeTestSupport"]),
-        tests("Scripting", below + nodeModules + ["NodeTestSupport", "GrepvineScripting"]),
-        tests(
-            "Server",
-            below + nodeModules + ["NodeTestSupport", "GrepvineServer", "GrepvineClient"]),
+        tests("Scan", nodeModules + ["NodeTestSupport"]),
+        tests("Engine", nodeModules + ["NodeTestSupport"]),
+        tests("Frontends", nodeModules + ["NodeTestSupport"]),
+        tests("Scripting", nodeModules + ["NodeTestSupport", "GrepvineScripting"]),
+        tests("Server", nodeModules + ["NodeTestSupport", "GrepvineServer", "GrepvineClient"]),
         tests(
             "Client",
             [
@@ -193,10 +197,7 @@ let package = Package(
             ]),
         tests(
             "Simulation",
-            [
-                "grepvine-sim", "GrepvineSimulation", "GrepvineDistCore", "GrepvineGossip",
-                "GrepvineEngine", "GrepvineStorage", "GrepvineDataTypes",
-            ], exclude: ["seeds.txt"]),
+            nodeModules + ["grepvine-sim", "GrepvineSimulation"], exclude: ["seeds.txt"]),
         tests(
             "Cluster",
             ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
@@ -204,18 +205,14 @@ let package = Package(
         tests("Repository", []),
         tests(
             "CommandLine",
-            [
-                "grepvine", "GrepvineDistCore", "GrepvineGossip", "GrepvineSearch",
-                "GrepvineServer", "GrepvineClient", "GrepvineTransport", "GrepvineFrontends",
-                "GrepvineDataTypes", "GrepvineEngine",
-            ]),
+            nodeModules + ["grepvine", "GrepvineTools", "GrepvineServer", "GrepvineClient"]),
     ],
     swiftLanguageModes: [.v6]
 )
 
 // `make fuzz` builds a libFuzzer executable in place of the tests (docs/decisions/0077).
 if Context.environment["GREPVINE_FUZZER"] != nil {
-    let modules = below + nodeModules + ["GrepvineScripting"]
+    let modules = nodeModules + ["GrepvineScripting"]
     package.targets.removeAll(where: \.isTest)
     package.targets += [
         .target(

@@ -45,7 +45,7 @@ document() {
 }
 
 document Client GrepvineDistCore,GrepvineTransport
-document Server GrepvineEngine,GrepvineGossip
+document Server GrepvineReplication,GrepvineGossip
 document Testing
 
 "$tools/docc" merge "$work"/*.doccarchive --synthesized-landing-page-name Grepvine \

@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// The reason why a command did not run: an error for the client, or chunks that must be loaded
 /// first.
 struct CommandFailure: Error {

@@ -1,7 +1,7 @@
 import CLua
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 
 /// One execution of a Lua script (design decision 0034). The script's commands read and change a
 /// `TransactionContext`, not the store, so the script can be rerun.

@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// Iterates over the hit lines of one document: those that match or, in an inverted search, those
 /// that do not. The document may grow by complete lines between calls.
 struct HitLineIterator {

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 
 extension GrepvineLogEvent {
     /// Converts an event of the node's engine for the application's logger.

@@ -3,10 +3,11 @@ import Glibc
 public import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
-import GrepvineGossip
+import GrepvineReplication
 import GrepvineScan
+import GrepvineServices
 import GrepvineStorage
-import GrepvineTransport
+package import GrepvineTransport
 
 /// A Grepvine node embedded in this process. A single event loop thread owns the node and its
 /// sockets.

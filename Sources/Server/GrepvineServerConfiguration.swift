@@ -1,5 +1,5 @@
 public import GrepvineDistCore
-public import GrepvineEngine
+public import GrepvineReplication
 public import GrepvineTransport
 
 /// Settings of an embedded server: the node's configuration plus listening ports, persistence and

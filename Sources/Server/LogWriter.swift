@@ -1,6 +1,6 @@
 import Glibc
 package import GrepvineDistCore
-package import GrepvineEngine
+package import GrepvineReplication
 
 /// Writes log events to a file descriptor, one per line, without blocking. If the reader falls
 /// behind, lines are dropped and a later line reports how many.

@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// Startup warnings about likely configuration mistakes.
 extension Server {

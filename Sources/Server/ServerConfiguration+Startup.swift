@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineGossip
+import GrepvineReplication
 import GrepvineTransport
 
 /// The checks that precede the start of a node. They read files and change nothing.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
-package import GrepvineEngine
+import GrepvineEngine
+package import GrepvineReplication
 
 /// Options for a simulation run. Only `revision`, `recordsSpans`, which splits batch frames, and
 /// `plantedBug`, a deliberate bug that the checks should catch, change what happens for a seed.

@@ -1,6 +1,5 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineGossip
 import GrepvineServer
 import GrepvineTransport

@@ -1,5 +1,5 @@
 import Glibc
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineSimulation
 
 /// Runs one simulation per requested random seed, in parallel. Progress and failures go to stderr,

@@ -1,5 +1,4 @@
 import Glibc
-import GrepvineSimulation
 
 do throws(UsageError) {
     if CommandLine.arguments.dropFirst().first == "membership" {

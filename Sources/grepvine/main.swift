@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineTools
 
 // Ignore SIGPIPE, so that a closed pipe is reported as EPIPE instead of killing the process.
 signal(SIGPIPE, SIG_IGN)

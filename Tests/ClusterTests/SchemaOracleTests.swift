@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import GrepvineDistCore
+@testable import GrepvineDocuments
 
 @Suite("Schemas compared with Python's jsonschema")
 struct SchemaOracleTests {

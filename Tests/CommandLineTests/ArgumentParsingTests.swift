@@ -3,6 +3,7 @@ import GrepvineDistCore
 import ProcessTestSupport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Argument parsing")

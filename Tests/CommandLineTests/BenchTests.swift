@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("The bench command")

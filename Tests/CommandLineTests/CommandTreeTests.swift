@@ -1,7 +1,9 @@
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Commands")

@@ -2,6 +2,7 @@ import Foundation
 import ProcessTestSupport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Shell completion and the man page")

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Environment variables")

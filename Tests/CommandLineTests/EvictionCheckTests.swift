@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Bulk writes into a node that evicts", .timeLimit(.minutes(5)))

@@ -2,6 +2,7 @@ import Foundation
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("deploy/grepvine.json")

@@ -4,6 +4,7 @@ import GrepvineSearch
 import ProcessTestSupport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 /// Uses ripgrep as the oracle: with the same documents as files and the same flags, the output must

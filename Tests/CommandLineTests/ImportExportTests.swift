@@ -1,9 +1,11 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineServer
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("import and export")

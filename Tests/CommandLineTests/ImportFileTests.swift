@@ -1,8 +1,10 @@
 import Foundation
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 /// A temporary directory for the files of imports and exports.

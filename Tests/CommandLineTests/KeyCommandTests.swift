@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import Testing
 
 @testable import GrepvineServer
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Key commands against a node")

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Selecting keys by glob and database")

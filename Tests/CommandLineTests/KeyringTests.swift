@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Gossip keys on the command line")

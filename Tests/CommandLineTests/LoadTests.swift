@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Loading files")

@@ -1,9 +1,10 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineFrontends
+import GrepvineHTTP
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("MCP over standard input and output")

@@ -1,9 +1,10 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("import --from")

@@ -1,5 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineJSON
+import GrepvineReplication
 import GrepvineTransport
 import Testing
 

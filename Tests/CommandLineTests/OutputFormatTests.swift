@@ -1,8 +1,9 @@
 import GrepvineDistCore
-import GrepvineFrontends
+import GrepvineReports
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Command output")

@@ -1,8 +1,9 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("One node per core")

@@ -4,6 +4,7 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Node configuration from serve settings")

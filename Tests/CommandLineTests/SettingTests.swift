@@ -3,6 +3,7 @@ import GrepvineGossip
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Settings")

@@ -1,6 +1,7 @@
 import GrepvineServer
 import GrepvineTransport
 
+@testable import GrepvineTools
 @testable import grepvine
 
 /// An in-process node for testing commands that need a server.

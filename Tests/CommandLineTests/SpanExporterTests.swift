@@ -1,6 +1,6 @@
 import Glibc
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineServer
 import GrepvineTransport
 import Testing

@@ -1,7 +1,8 @@
 import GrepvineDistCore
-import GrepvineFrontends
+import GrepvineReports
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Cluster health")

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 /// The exit code and output of one in-process run of the command-line tool.

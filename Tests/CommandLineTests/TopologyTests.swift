@@ -1,8 +1,9 @@
 import Foundation
 import GrepvineDistCore
-import GrepvineFrontends
+import GrepvineReports
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Topology commands")

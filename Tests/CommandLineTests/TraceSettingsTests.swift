@@ -1,6 +1,7 @@
 import GrepvineServer
 import Testing
 
+@testable import GrepvineTools
 @testable import grepvine
 
 @Suite("Settings of the trace export")

@@ -2,6 +2,8 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineQueries
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// No frames are delivered in these tests, and too little time passes for any timeout.

@@ -1,6 +1,9 @@
 import GrepvineDistCore
 
 @testable import GrepvineEngine
+@testable import GrepvineQueries
+@testable import GrepvineReplication
+@testable import GrepvineServices
 
 /// The messages of moves, the topology register, jobs and status queries.
 extension MessageKind {

@@ -4,7 +4,10 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineQueries
+@testable import GrepvineReplication
 @testable import GrepvineScan
+@testable import GrepvineServices
 
 /// A test case for one peer message type: encoded samples, and a function that decodes and
 /// re-encodes arbitrary bytes.

@@ -3,6 +3,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("A single node")

@@ -5,6 +5,7 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// Checks that one event can complete thousands of operations without recursion. The tests run on a

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Requests to a node that has just restarted")

@@ -2,7 +2,6 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineEngine
 @testable import NodeTestSupport
 
 @Suite("Administrative Redis commands")

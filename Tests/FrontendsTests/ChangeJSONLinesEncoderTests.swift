@@ -1,8 +1,9 @@
 import GrepvineDistCore
+import GrepvineJSON
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineFrontends
+@testable import GrepvineReports
 
 @Suite("Records of a change feed")
 struct ChangeJSONLinesEncoderTests {

@@ -2,8 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineEngine
-@testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Databases, counts and notifications in cluster mode")

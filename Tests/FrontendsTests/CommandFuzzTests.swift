@@ -3,6 +3,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// Sends every command with random arguments drawn from common keywords and boundary values.

@@ -1,6 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 import Testing
 

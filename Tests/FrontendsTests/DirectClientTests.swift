@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Batch frames from direct clients")

@@ -3,6 +3,8 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 @Suite("Pub/Sub")

@@ -4,6 +4,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Commands used by Redis tools and client libraries")

@@ -2,8 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("The Redis front end")
@@ -143,7 +143,7 @@ struct RedisConnectionTests {
         }
         flood += Array("*2\r\n$4\r\nEC".utf8)
         var outputs = [client.send(flood)]
-        #expect(outputs[0].utf8.count < RedisConnection.outputHighWaterMark + 310_000)
+        #expect(outputs[0].utf8.count < IOBuffer.outputHighWaterMark + 310_000)
         while outputs.count < 100, let last = outputs.last, !last.isEmpty {
             outputs.append(client.proceed())
         }

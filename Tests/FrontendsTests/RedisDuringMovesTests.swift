@@ -5,6 +5,8 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineQueries
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Redis clients while partitions move")

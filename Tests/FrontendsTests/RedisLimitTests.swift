@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineEngine
-@testable import GrepvineFrontends
+@testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 @Suite("Limits and parsing of Redis commands")

@@ -3,8 +3,9 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 @Suite("Logins of Redis clients")

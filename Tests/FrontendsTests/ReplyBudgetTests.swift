@@ -4,6 +4,7 @@ import Testing
 @testable import GrepvineDataTypes
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Large replies share a budget (W6)")

@@ -4,6 +4,7 @@ import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 @Suite("Metrics of requests")
@@ -147,7 +148,9 @@ struct RequestMetricsTests {
 
     @Test("a reply that waits for an fsync is timed until it is released")
     func withheld() {
-        var (answered, metrics) = (AnsweredRequests(.rpc), OperationMetrics())
+        var (answered, metrics) = (
+            AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }, OperationMetrics()
+        )
         func at(_ nanoseconds: Int64) -> Instant { Instant(nanoseconds: nanoseconds) }
         answered.add(RPCOperation.set.rawValue, startedAt: at(10), count: 2)
         answered.record(in: &metrics, at: at(20), outputEnd: 100, durableEnd: 0)
@@ -177,7 +180,9 @@ struct RequestMetricsTests {
 
     @Test("RPC requests keep their own start times when their numbers collide")
     func collisions() {
-        var (timers, answered) = (RPCRequestTimers(), AnsweredRequests(.rpc))
+        var (timers, answered) = (
+            RPCRequestTimers(), AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }
+        )
         var metrics = OperationMetrics()
         timers.start(.invalidations, 1, at: Instant(nanoseconds: 1))
         timers.start(.get, 257, at: Instant(nanoseconds: 10))

@@ -3,6 +3,8 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 /// The nodes that serve a target's connections. Creating a node takes far longer than running an

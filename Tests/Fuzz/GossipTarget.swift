@@ -3,6 +3,8 @@ import GrepvineGossip
 import GrepvineTransport
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 /// Sends each part to a node that accepts both plaintext and encrypted gossip. The first byte of a

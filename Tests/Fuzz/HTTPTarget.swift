@@ -1,5 +1,7 @@
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineHTTP
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// Sends the parts to an HTTP connection of a node that holds two documents.

@@ -4,6 +4,8 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import GrepvineServices
 
 /// A test node with a gossip keyring. Encrypts and decrypts datagrams as the server does, but
 /// without a socket.

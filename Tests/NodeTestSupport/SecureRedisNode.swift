@@ -3,6 +3,7 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineReplication
 
 /// A single node that requires authentication, with the Redis connection of its administrator.
 final class SecureRedisNode {

@@ -2,7 +2,8 @@ import GrepvineDistCore
 import GrepvineTransport
 
 @testable import GrepvineEngine
-@testable import GrepvineFrontends
+@testable import GrepvineHTTP
+@testable import GrepvineReplication
 
 /// An HTTP connection to a test node. Output is buffered until the test reads it.
 final class TestHTTPClient {

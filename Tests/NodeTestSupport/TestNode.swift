@@ -4,7 +4,10 @@ import GrepvineTransport
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
+@testable import GrepvineQueries
+@testable import GrepvineReplication
 @testable import GrepvineScan
+@testable import GrepvineServices
 
 /// A node without I/O. The test advances time and reads the node's output from `node.effects`.
 final class TestNode {

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 
 /// Scripted changes of ownership, without transfers or the topology register.
 extension ThreeNodeCluster {

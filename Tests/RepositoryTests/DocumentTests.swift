@@ -86,9 +86,11 @@ struct DocumentTests {
     @Test("every grepvine flag in a document is a declared setting")
     func flagsExist() {
         let declared = Set(
-            Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/grepvine/") }
-                .flatMap(\.tokens).filter { $0.kind == .string }
-                .map { Self.normalised($0.text) })
+            Repository.swiftFiles.filter {
+                ["Sources/grepvine/", "Sources/Tools/"].contains(where: $0.path.hasPrefix)
+            }
+            .flatMap(\.tokens).filter { $0.kind == .string }
+            .map { Self.normalised($0.text) })
         let unknown = Self.pages.flatMap { page in
             page.code.flatMap { number, text in
                 Self.flags(in: text).filter { !declared.contains(Self.normalised($0)) }.map {
@@ -104,7 +106,7 @@ struct DocumentTests {
         let rows = try Self.page("docs/operations/operating.md").rows.map(\.cells)
         let explained = Set(rows.compactMap(\.first).map(Self.normalised))
         let tables = Repository.swiftFiles.filter {
-            $0.path.hasPrefix("Sources/grepvine/Settings/SettingTable")
+            $0.path.contains("/Settings/SettingTable")
         }
         let keys = tables.flatMap { file in
             file.tokens.indices.dropLast(2).filter {

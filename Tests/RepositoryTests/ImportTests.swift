@@ -7,37 +7,51 @@ enum ImportGraph {
     private static let ioModules: Set = ["GrepvineStorage", "GrepvineTransport"]
     private static let system: Set = ["Glibc", "Darwin", "Synchronization", "CLinux", "CPOSIX"]
     private static let core: Set = ["GrepvineDistCore"]
-    private static let lowerLayers = core.union(pure).union(ioModules)
-    /// The modules that make up `Node`. Each may import those listed before it.
-    private static let nodeModules: Set = ["GrepvineScan", "GrepvineEngine", "GrepvineFrontends"]
+    private static let json = core.union(["GrepvineJSON"])
+    private static let lowerLayers = json.union(pure).union(ioModules).union(["GrepvineDocuments"])
+    // The layers of a node, each with those below it (design decision 0127).
+    private static let replication = lowerLayers.union(["GrepvineScan", "GrepvineReplication"])
+    private static let features = replication.union(["GrepvineQueries", "GrepvineServices"])
+    private static let engine = features.union(["GrepvineEngine", "GrepvineReports"])
+    private static let nodeModules = engine.union(["GrepvineFrontends", "GrepvineHTTP"])
 
     static let allowed: [String: Set<String>] = [
         "DistCore": [],
         "DataTypes": core,
         "Gossip": core,
-        "Search": core,
+        "JSON": core,
+        "Documents": json,
+        "Search": json.union(["GrepvineDocuments"]),
         "Storage": core.union(system),
-        "Transport": core.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
+        "Transport": json.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.
         "Client": core.union([
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
         ]),
         "Scan": core.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
-        "Engine": lowerLayers.union(["GrepvineScan"]),
-        "Frontends": lowerLayers.union(["GrepvineScan", "GrepvineEngine"]),
+        "Reports": json.union(["GrepvineDataTypes", "GrepvineTransport"]),
+        "Replication": lowerLayers.union(["GrepvineScan"]),
+        "Queries": replication,
+        "Services": replication,
+        "Engine": features,
+        "Frontends": engine,
+        "HTTP": engine,
         "Scripting": core.union([
-            "GrepvineDataTypes", "GrepvineTransport", "GrepvineEngine", "CLua",
+            "GrepvineDataTypes", "GrepvineTransport", "GrepvineReplication", "CLua",
         ]),
-        "Server": lowerLayers.union(system).union(nodeModules)
+        "Server": nodeModules.union(system)
             .union(["GrepvineClient", "COpenSSL", "Dispatch"]),
         "Testing": lowerLayers.union(["GrepvineEngine", "GrepvineClient", "GrepvineServer"])
             .union(["Foundation", "FoundationEssentials"]),
-        "Simulation": lowerLayers.union(nodeModules),
+        "Simulation": nodeModules,
         "Commit": [],
-        "grepvine": lowerLayers.union(system).union(nodeModules)
+        "Tools": lowerLayers.union(system).union(["GrepvineClient", "GrepvineReports", "CZlib"])
+            .union(["Foundation", "FoundationEssentials"]),
+        "grepvine": nodeModules.union(system).union(["GrepvineTools"])
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
             .union(["CWebConsole", "Foundation", "FoundationEssentials"]),
-        "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineEngine", "Glibc", "Darwin"]),
+        "grepvine-sim": core.union(["GrepvineSimulation", "GrepvineReplication", "Glibc", "Darwin"]
+        ),
     ]
 
     static func violations(in file: SwiftFile) -> [Violation] {
@@ -61,6 +75,18 @@ struct ImportTests {
         #expect(Repository.swiftFiles.flatMap(ImportGraph.violations) == [])
     }
 
+    @Test(
+        "a module has at most 28,000 lines and 12 top-level folders",
+        arguments: ImportGraph.allowed.keys.sorted())
+    func moduleIsSmall(_ module: String) {
+        let files = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/\(module)/") }
+        let lines = files.reduce(0) { $0 + $1.file.lines.count }
+        let paths = files.map { $0.path.split(separator: "/") }
+        let folders = Set(paths.filter { $0.count > 3 }.map { $0[2] })
+        #expect((1...28_000).contains(lines))
+        #expect(folders.count <= 12)
+    }
+
     @Test("the manifest treats warnings as errors")
     func manifestIsStrict() throws {
         let manifest = try #require(Repository.swiftFiles.first { $0.path == "Package.swift" })
@@ -81,7 +107,10 @@ struct ImportTests {
             ("Storage", "GrepvineTransport"), ("Transport", "GrepvineServer"),
             ("Client", "GrepvineServer"), ("Server", "GrepvineTesting"), ("Search", "Foundation"),
             ("Scan", "GrepvineEngine"), ("Engine", "GrepvineFrontends"),
-            ("Frontends", "GrepvineServer"),
+            ("Frontends", "GrepvineServer"), ("Replication", "GrepvineQueries"),
+            ("Queries", "GrepvineServices"), ("Services", "GrepvineEngine"),
+            ("HTTP", "GrepvineFrontends"), ("Tools", "GrepvineReplication"),
+            ("DistCore", "GrepvineJSON"), ("Client", "GrepvineDocuments"),
             ("Client", "GrepvineDataTypes"), ("Transport", "GrepvineDataTypes"),
             ("Transport", "Glibc"), ("Transport", "CLinux"), ("Engine", "CLua"),
             ("Server", "GrepvineScripting"), ("Server", "CCurl"),

@@ -2,12 +2,13 @@
 /// and anything else that differs between processes.
 enum PurityCheck {
     static func covers(_ path: String) -> Bool {
-        ["DistCore", "DataTypes", "Gossip", "Search", "Scan", "Engine", "Frontends", "Scripting"]
-            .contains {
-                path.hasPrefix("Sources/\($0)/")
-            }
+        folders.contains { path.hasPrefix("Sources/\($0)/") }
     }
 
+    private static let folders = [
+        "DistCore", "JSON", "Documents", "DataTypes", "Gossip", "Search", "Scan", "Reports",
+        "Replication", "Queries", "Services", "Engine", "Frontends", "HTTP", "Scripting",
+    ]
     private static let modules: Set = [
         "Foundation", "FoundationEssentials", "Glibc", "Musl", "Darwin", "Dispatch",
         "Synchronization", "CLinux", "CPOSIX", "COpenSSL", "CMsgpack", "CZlib",

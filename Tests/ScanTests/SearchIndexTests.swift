@@ -4,7 +4,6 @@ import GrepvineSearch
 import GrepvineStorage
 import Testing
 
-@testable import GrepvineEngine
 @testable import NodeTestSupport
 
 @Suite("Indexed search matches unindexed search")

@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineTransport
 import Testing
 
-@testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import NodeTestSupport
 
 /// Tests Lua scripts of the kinds that client libraries send.

@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineJSON
 
 /// An oracle for JSON filters, which builds a tree with `JSONTokenizer` and selects lists of
 /// values. It shares only the parser of paths with the code under test.

@@ -4,7 +4,9 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineServer
+@testable import GrepvineServices
 @testable import NodeTestSupport
 
 @Suite("Gossip key storage")

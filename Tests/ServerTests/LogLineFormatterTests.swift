@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineServer
 
 #if canImport(Darwin)

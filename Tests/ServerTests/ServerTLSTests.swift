@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 import Testing
 

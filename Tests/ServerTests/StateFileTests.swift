@@ -3,6 +3,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineServer
 
 @Suite("The node state file")

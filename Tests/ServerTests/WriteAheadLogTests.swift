@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 import Testing

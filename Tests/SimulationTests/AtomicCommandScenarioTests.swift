@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 /// Atomic commands on one key while nodes and links fail and recover.

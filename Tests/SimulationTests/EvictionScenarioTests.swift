@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import Testing
 
-@testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Eviction scenarios")

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Simulation runs with followers")

@@ -1,4 +1,4 @@
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineSimulation
 import Testing
 

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Recovery of a node whose share exceeds its memory limit (R5)")

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Hedged searches while an owner is paused")

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Scenarios of grep with minimum versions (G4)")

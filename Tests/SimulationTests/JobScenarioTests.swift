@@ -4,6 +4,8 @@ import GrepvineTransport
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import GrepvineServices
 @testable import GrepvineSimulation
 
 @Suite("A job that deletes by pattern in a simulated cluster")

@@ -3,6 +3,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Anti-entropy and read repair scenarios")

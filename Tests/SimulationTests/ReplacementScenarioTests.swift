@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 /// Scenarios with three members and a fourth machine that is not yet known to them.

@@ -3,6 +3,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 /// Scenarios in which tombstones exceed their memory limit while an owner is isolated, so the other

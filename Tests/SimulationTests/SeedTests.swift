@@ -1,5 +1,5 @@
 import Foundation
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineSimulation
 import Testing
 

@@ -3,6 +3,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 /// Scenarios in which a link needs six seconds for one value, and the operation timeout is four.

@@ -4,6 +4,7 @@ import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 @Suite("Tombstone GC scenarios")

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import Testing
 
 @testable import GrepvineEngine
+@testable import GrepvineReplication
 @testable import GrepvineSimulation
 
 /// Regression scenarios for bugs found in real use.

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import Testing
 
+@testable import GrepvineJSON
 @testable import GrepvineTransport
 
 @Suite("JSON")

@@ -1,3 +1,4 @@
+import GrepvineJSON
 import GrepvineTransport
 import Testing
 

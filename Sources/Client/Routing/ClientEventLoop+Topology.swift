@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineTransport
 import Synchronization
 
 /// Topology refresh. At most one request is in flight, and all calls that need its result wait for

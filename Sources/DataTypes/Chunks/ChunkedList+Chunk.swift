@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 extension ChunkedList {
     /// One line of a list's chunk index: the chunk's name, element count and size.
     ///

@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// A consumer group of a stream, with its consumers and its pending entries list.
 struct ConsumerGroup: Hashable, Sendable {
     struct Consumer: Hashable, Sendable {

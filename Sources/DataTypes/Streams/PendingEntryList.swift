@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// An item of the pending entries list: an entry that was delivered to a consumer and is not yet
 /// acknowledged.
 struct PendingEntry: Hashable, Sendable {

@@ -10,13 +10,13 @@ extension UInt64 {
     }
 
     @inline(__always)
-    func bytes(equalTo byte: UInt8) -> UInt64 {
+    package func bytes(equalTo byte: UInt8) -> UInt64 {
         (self ^ (Self.ones &* UInt64(byte))).bytes(below: 1)
     }
 
     /// The quotes, backslashes and control characters.
     @inline(__always)
-    var specialBytesOfJSONString: UInt64 {
+    package var specialBytesOfJSONString: UInt64 {
         bytes(below: 0x20) | bytes(equalTo: UInt8(ascii: "\"")) | bytes(equalTo: UInt8(ascii: "\\"))
     }
 }

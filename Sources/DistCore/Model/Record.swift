@@ -101,6 +101,10 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
 
 /// One version of one key: the unit of storage, replication and last-write-wins merging.
 package struct Record: Hashable, Sendable {
+    /// The highest value and the default of the setting `max-value-size`, in bytes.
+    package static let maxValueSize = 16 << 20
+    package static let defaultMaxValueSize = 8 << 20
+
     package var key: Key
     package var version: Version
     package var kind: RecordKind

@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 
 /// Metrics of the conditions that `/readyz` and `grepvine status` report, on which the alert rules
@@ -83,5 +85,26 @@ extension PrometheusRenderer {
         report.gauge(
             "eviction_enabled", "1 if this node evicts keys when its memory is full; otherwise 0.",
             node.context.limits.eviction == .noeviction ? 0 : 1)
+    }
+
+    static func replicas(_ node: borrowing Node, _ report: inout PrometheusWriter) {
+        var roundTrips: [String: LatencyHistogram] = [:]
+        for peer in node.peers.all where peer.roundTrips.count > 0 {
+            roundTrips[peer.name, default: LatencyHistogram()].merge(peer.roundTrips)
+        }
+        report.histogram(
+            "replica_round_trip_seconds",
+            "Time until another node (peer) answers a read or write that this node coordinates. "
+                + "A batch of requests counts once.",
+            roundTrips.sorted { $0.key < $1.key }.map { ([("peer", $0.key)], $0.value) })
+        report.header(
+            "replica_lag_seconds", "gauge",
+            "Age of the oldest write that this node knows another node (peer) to have missed; 0 "
+                + "once hinted handoff or anti-entropy has delivered all such writes.")
+        for (peer, lag) in node.context.replicaLag.sorted(by: { $0.key < $1.key }) {
+            report.sample(
+                "replica_lag_seconds", [("peer", peer)],
+                PrometheusWriter.seconds(Int128(lag.wholeMilliseconds) * 1_000_000))
+        }
     }
 }

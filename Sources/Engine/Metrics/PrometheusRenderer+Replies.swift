@@ -1,3 +1,5 @@
+import GrepvineReplication
+
 /// Metrics for the memory of large replies.
 extension PrometheusRenderer {
     static func replyBudget(_ node: borrowing Node, _ report: inout PrometheusWriter) {

@@ -1,5 +1,6 @@
 import GrepvineDistCore
-import GrepvineGossip
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 
 /// Renders a node's metrics in the Prometheus text format.

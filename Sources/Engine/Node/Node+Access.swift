@@ -1,4 +1,6 @@
 package import GrepvineDistCore
+package import GrepvineReplication
+package import GrepvineServices
 
 /// The front ends' entry points to `AccessControl`, which documents them.
 extension Node {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 
 /// The steps of atomic commands that the node runs for many keys at once.
 extension Node {

@@ -1,5 +1,5 @@
-import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineReplication
 import GrepvineStorage
 
 /// Backpressure for front ends, so that valid requests wait instead of being rejected. A front end

@@ -1,4 +1,6 @@
 import GrepvineDistCore
+import GrepvineQueries
+import GrepvineReplication
 
 /// Runs the streams of changes, and their reads and greps.
 extension Node {

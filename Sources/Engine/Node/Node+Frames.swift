@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 import GrepvineTransport
 
 /// Frames from peers.

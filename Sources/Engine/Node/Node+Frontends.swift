@@ -1,5 +1,7 @@
 package import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineQueries
+package import GrepvineReplication
 package import GrepvineStorage
 
 /// Entry points that front ends call without building a `Request`: fast-path GET and SET,

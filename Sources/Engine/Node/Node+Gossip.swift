@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineReplication
 
 /// Connects the membership protocol to the rest of the node.
 extension Node {

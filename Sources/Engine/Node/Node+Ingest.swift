@@ -1,4 +1,6 @@
 package import GrepvineDistCore
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 
 /// Dispatch for `IngestQueue`, which documents the calls of the front ends.

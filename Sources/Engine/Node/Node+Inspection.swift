@@ -1,4 +1,6 @@
 package import GrepvineDistCore
+import GrepvineQueries
+import GrepvineReplication
 
 /// The state of the components, for operators and the simulator.
 extension Node {

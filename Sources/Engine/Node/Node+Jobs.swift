@@ -1,4 +1,7 @@
 package import GrepvineDistCore
+import GrepvineQueries
+package import GrepvineReplication
+package import GrepvineServices
 
 /// Dispatch for `JobCoordinator`.
 extension Node {

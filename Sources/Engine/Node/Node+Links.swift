@@ -1,5 +1,8 @@
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
 
 /// Handling of established and broken peer connections.
 extension Node {

@@ -1,4 +1,7 @@
 package import GrepvineDistCore
+import GrepvineQueries
+package import GrepvineReplication
+import GrepvineServices
 
 /// Connects the rebalancer to the topology register and the transfers.
 extension Node {

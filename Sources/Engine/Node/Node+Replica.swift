@@ -1,5 +1,7 @@
 package import GrepvineDistCore
 import GrepvineGossip
+package import GrepvineReplication
+package import GrepvineServices
 package import GrepvineStorage
 package import GrepvineTransport
 

@@ -1,5 +1,8 @@
-import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
 
 /// Validation and dispatch of client requests from all front ends.
 extension Node {

@@ -1,4 +1,7 @@
 package import GrepvineDistCore
+package import GrepvineQueries
+package import GrepvineReplication
+import GrepvineServices
 
 /// Status reports about this node and its view of the cluster.
 extension Node {

@@ -1,6 +1,8 @@
 package import GrepvineDistCore
 import GrepvineGossip
-import GrepvineStorage
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
 
 /// Timers and periodic work.
 extension Node {

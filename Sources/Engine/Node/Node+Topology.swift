@@ -1,5 +1,8 @@
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 
 /// Applies the decisions of `ClusterFormation` to the other components.

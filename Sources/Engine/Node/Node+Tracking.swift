@@ -1,4 +1,6 @@
 package import GrepvineDistCore
+import GrepvineReplication
+package import GrepvineServices
 import GrepvineStorage
 
 /// Distribution of the store's changes to their consumers.

@@ -1,7 +1,9 @@
 package import GrepvineDistCore
 import GrepvineGossip
+package import GrepvineQueries
+package import GrepvineReplication
+package import GrepvineServices
 package import GrepvineStorage
-import GrepvineTransport
 
 /// One cluster node as a deterministic state machine: it takes an event and the time, and produces
 /// effects. It never blocks, reads a clock, uses unseeded randomness or performs I/O, so the server

@@ -1,5 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Decides who the other end of an RPC connection is, and which requests it may send.
@@ -150,14 +152,6 @@ extension Request {
         case .changes(let query): query.grep?.keyPrefix ?? query.prefix
         default: nil
         }
-    }
-}
-
-extension ChangeQuery {
-    /// Limits the stream, and the grep that it follows, to the keys that the caller may search.
-    mutating func restrict(to caller: Caller) {
-        restriction = caller.grepRestriction
-        grep?.restriction = caller.grepRestriction
     }
 }
 

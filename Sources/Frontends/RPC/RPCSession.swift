@@ -1,5 +1,7 @@
 package import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 package import GrepvineTransport
 
@@ -26,7 +28,7 @@ package struct RPCSession {
     /// sum.
     private var valueSizes: [UInt64: Int] = [:]
     private var valueBytes = 0
-    package var answered = AnsweredRequests(.rpc)
+    package var answered = AnsweredRequests(.rpc) { RPCOperation.allCases[$0].name }
     private var timers = RPCRequestTimers()
     /// The start time of the requests that are being handled.
     private var readTime = Instant.start
@@ -103,7 +105,7 @@ package struct RPCSession {
         (isThrottled, readTime) = (false, coldValueWait.readTime(now: node.now.instant))
         // Check the output size too: a small request can have a large reply, and replica reads
         // reply immediately.
-        while wantsInput, output.count < RedisConnection.outputHighWaterMark {
+        while wantsInput, output.count < IOBuffer.outputHighWaterMark {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore:
                 if case .peer(let peer) = state, !input.isEmpty, input.count != partialBytes {

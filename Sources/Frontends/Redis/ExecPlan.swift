@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// The commands of a MULTI block, divided into those that run in its transaction and those that the

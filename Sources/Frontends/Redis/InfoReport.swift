@@ -1,6 +1,8 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineGossip
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 
 /// Builds the text replies of INFO, CLUSTER INFO and CLUSTER NODES.

@@ -1,4 +1,3 @@
-import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineQueries
+import GrepvineReplication
 import GrepvineStorage
 
 /// The parameters of a cluster-wide key scan for KEYS, SCAN, RANDOMKEY or DBSIZE.

@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineEngine
 
 /// Accumulates the per-key results of a multi-key command such as DEL or MSET.
 struct MultiKeyResult {

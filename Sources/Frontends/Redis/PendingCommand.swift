@@ -1,6 +1,5 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineTransport
 
 /// A Redis command whose requests, usually one per key, are being submitted to the node. If

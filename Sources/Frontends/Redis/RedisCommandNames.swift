@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineEngine
 
 /// The names of the Redis commands and subcommands that ACL rules can refer to.
 package enum RedisCommandNames {

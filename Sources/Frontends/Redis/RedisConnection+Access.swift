@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Authorises commands, and withholds what the connection's user may not see.

@@ -1,7 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineStorage
+import GrepvineReplication
+import GrepvineServices
 
 /// A FLUSHDB in progress, which lists its database page by page at QUORUM and deletes the keys in
 /// transactions (rule C8, design decision 0117).

@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 package import GrepvineStorage
 package import GrepvineTransport
 
@@ -20,7 +22,7 @@ extension RedisConnection {
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
         guard input.count <= Self.maxPreparedInput, wantsInput, caller.isAuthenticated,
-            output.count < Self.outputHighWaterMark,
+            output.count < IOBuffer.outputHighWaterMark,
             pendingCommand == nil, !decoder.isSkipping
         else { return false }
         prepared = parseBatch(input.readable, node)
@@ -36,7 +38,7 @@ extension RedisConnection {
     func takePrepared(_ output: borrowing IOBuffer) -> ParsedBatch? {
         guard let ahead = prepared else { return nil }
         prepared = nil
-        if wantsInput, output.count < Self.outputHighWaterMark { return ahead }
+        if wantsInput, output.count < IOBuffer.outputHighWaterMark { return ahead }
         batch.removeAll(keepingCapacity: true)
         decoder.reset()
         return nil

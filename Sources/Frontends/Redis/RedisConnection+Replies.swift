@@ -1,6 +1,7 @@
-import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
+package import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 package import GrepvineTransport
 
@@ -161,7 +162,7 @@ extension RedisConnection {
 
     /// Sends a line of MONITOR output. The line is dropped if the client's output buffer is full.
     package func deliver(line: [UInt8], output: inout IOBuffer) {
-        guard output.count + queue.bytes < Self.outputHighWaterMark else { return }
+        guard output.count + queue.bytes < IOBuffer.outputHighWaterMark else { return }
         reply(&output) { $0.append(line) }
     }
 

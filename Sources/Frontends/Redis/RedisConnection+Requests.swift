@@ -1,7 +1,9 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
-import GrepvineStorage
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Sends the requests of a command to the node, and follow-up requests when a response is partial.
@@ -65,7 +67,9 @@ extension RedisConnection {
                 queue.abandonCommand(pendingCommand.format, state.version)
                 return true
             }
-            guard queue.hasCapacity, output.count < Self.outputHighWaterMark else { return false }
+            guard queue.hasCapacity, output.count < IOBuffer.outputHighWaterMark else {
+                return false
+            }
             guard !mustWaitForEarlierCommands(pendingCommand) else { return false }
             guard node.canAcceptRequests else {
                 isThrottled = true

@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-package import GrepvineEngine
+import GrepvineEngine
+package import GrepvineReplication
+import GrepvineServices
 package import GrepvineTransport
 
 /// The writes of a tracking connection, from their submission until their invalidations are sent.

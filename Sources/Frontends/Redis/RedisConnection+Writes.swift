@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// The short route of writes to one key, such as INCR, HSET, SET NX and DEL. It submits the request

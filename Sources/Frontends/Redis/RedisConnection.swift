@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 package import GrepvineEngine
+package import GrepvineReplication
+package import GrepvineServices
 import GrepvineStorage
 package import GrepvineTransport
 
@@ -72,7 +74,9 @@ package final class RedisConnection {
     @exclusivity(unchecked) var lastInputTime: MonotonicAndWallTime
     /// The start time of the commands that are being executed.
     @exclusivity(unchecked) var readTime = Instant.start
-    @exclusivity(unchecked) package var answered = AnsweredRequests(.redis)
+    @exclusivity(unchecked) package var answered = AnsweredRequests(.redis) {
+        RESPCommandSpec.table[$0].name
+    }
     /// When input or a response from the node was last processed.
     @exclusivity(unchecked) var lastActivityTime: MonotonicAndWallTime
     @exclusivity(unchecked) package internal(set) var isClosing = false
@@ -108,9 +112,6 @@ package final class RedisConnection {
     }
 
     static let batchSize = 32
-    /// Command execution pauses while the output buffer holds this many bytes, because a short
-    /// command can have a large reply.
-    package static let outputHighWaterMark = 1 << 20
     /// Maximum size of the input buffer in bytes: the largest command plus 64 KiB.
     package static let maxInputSize = RESPLimits().maxCommandLength + 1 << 16
 
@@ -165,7 +166,7 @@ package final class RedisConnection {
         if !hasCaller { openCaller(node: &node) }
         guard resumePendingCommand(&input, node: &node, output: &output) else { return }
         var ahead = takePrepared(output)
-        while wantsInput, output.count < Self.outputHighWaterMark {
+        while wantsInput, output.count < IOBuffer.outputHighWaterMark {
             if output.count >= Self.maxOutputBeforeLogin, !caller.isAuthenticated {
                 isClosing = true
                 return
@@ -178,7 +179,7 @@ package final class RedisConnection {
             }
             var consumed = 0
             for (position, parsed) in batch.enumerated()
-            where !isClosing && output.count < Self.outputHighWaterMark {
+            where !isClosing && output.count < IOBuffer.outputHighWaterMark {
                 if parsed.name != Self.get, parsed.name != Self.set {
                     node.isBatching =
                         position + 1 < batch.count

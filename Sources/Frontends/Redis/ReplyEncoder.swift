@@ -1,6 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// Encodes the node's responses as RESP replies, in the format that each command requires.

@@ -1,6 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineServices
 
 /// The settings of a Redis connection that uses client-side caching (CLIENT TRACKING).
 struct TrackingState {

@@ -1,6 +1,5 @@
 package import GrepvineDistCore
 import GrepvineSearch
-import GrepvineStorage
 
 /// Matches changed documents against the queries of followed greps (design decision 0111).
 ///

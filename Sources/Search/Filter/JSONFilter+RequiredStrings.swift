@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineDocuments
 
 /// The strings that a document must contain to pass a filter, for the index and for a prefilter.
 ///

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 
 /// A conjunction (`&&`) of JSON path predicates on one document. Each predicate is evaluated
 /// independently, so two predicates on an array may be satisfied by different elements.

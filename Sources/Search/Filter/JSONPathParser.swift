@@ -1,4 +1,5 @@
-import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineJSON
 
 /// Parses the syntax of `JSONPath` predicates.
 struct JSONPathParser {

@@ -1,6 +1,6 @@
 import Glibc
 package import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 
 /// Statistics and integrity findings for one record file, as shown by `grepvine inspect`. The node

@@ -1,4 +1,3 @@
-import GrepvineStorage
 import GrepvineTransport
 
 /// Group commit for `--fsync always`. Replies are held until their records are synced. During a

@@ -1,7 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineStorage
+import GrepvineReplication
 import GrepvineTransport
 
 /// Writes the write-ahead log (WAL) and schedules fsyncs and checkpoints.

@@ -1,7 +1,7 @@
 import COpenSSL
 import Glibc
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// When a node with a data directory syncs its write-ahead log to disk, like `appendfsync` in

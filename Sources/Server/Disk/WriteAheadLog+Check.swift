@@ -1,7 +1,6 @@
 import Glibc
 import GrepvineDistCore
-import GrepvineEngine
-import GrepvineStorage
+import GrepvineReplication
 
 /// The checks that decide whether a node can load a log.
 extension WriteAheadLog {

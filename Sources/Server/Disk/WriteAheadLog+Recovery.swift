@@ -1,7 +1,7 @@
 import Dispatch
 import Glibc
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 

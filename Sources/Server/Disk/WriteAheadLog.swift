@@ -2,6 +2,7 @@ import CPOSIX
 import Glibc
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 

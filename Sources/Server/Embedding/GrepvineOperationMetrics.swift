@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 
 /// The requests of one operation that an embedded node has answered since it started.
 ///

@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// The way in which an embedded node shuts down when the task that runs it is cancelled.
 public enum GrepvineShutdown: Hashable, Sendable {

@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 package import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// API for embedding a node in an application.

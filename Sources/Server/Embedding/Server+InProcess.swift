@@ -2,6 +2,7 @@ public import GrepvineClient
 package import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineTransport
 import Synchronization
 

@@ -1,7 +1,7 @@
 import CLinux
 import Glibc
-import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 

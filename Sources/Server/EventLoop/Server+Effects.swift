@@ -1,7 +1,9 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineScan
+import GrepvineServices
 import GrepvineStorage
 import GrepvineTransport
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// Fault injection on the traffic between this node and its peers. It is inactive without

@@ -2,6 +2,8 @@ import COpenSSL
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineGossip
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Passes gossip datagrams between the UDP socket and the node, encrypting and decrypting them.

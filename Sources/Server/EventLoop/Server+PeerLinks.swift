@@ -2,6 +2,7 @@ import CPOSIX
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineTransport
 
 /// State of the outbound connection to one peer. The server reconnects for as long as the node

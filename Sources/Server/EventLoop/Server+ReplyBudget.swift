@@ -1,5 +1,5 @@
 import GrepvineEngine
-import GrepvineFrontends
+import GrepvineReplication
 import GrepvineTransport
 
 /// Accounting of the replies that clients have not read yet (design decision 0065).
@@ -21,7 +21,7 @@ extension Server {
     func trimOutput(of session: ServerSession) {
         let capacity = session.connection.output.capacity
         guard !session.isPeer, session.link == nil, session.connection.output.count < capacity / 2,
-            capacity > 2 * RedisConnection.outputHighWaterMark
+            capacity > 2 * IOBuffer.outputHighWaterMark
                 || node.context.replies.budget.hasWaitingReads
         else { return }
         var trimmed = IOBuffer()

@@ -1,6 +1,8 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineHTTP
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 

@@ -1,5 +1,5 @@
-import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// A node's reply to a probe, which shows that its event loop runs or has ended.
 package struct EventLoopReport: Hashable, Sendable {

@@ -1,6 +1,9 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineHTTP
+import GrepvineReplication
+import GrepvineServices
 import GrepvineStorage
 import GrepvineTransport
 
@@ -283,7 +286,7 @@ final class ServerSession {
 
     /// Whether the protocol handler can accept more input now.
     var wantsInput: Bool {
-        if isClosing || connection.output.count >= RedisConnection.outputHighWaterMark {
+        if isClosing || connection.output.count >= IOBuffer.outputHighWaterMark {
             return false
         }
         return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
@@ -302,7 +305,7 @@ final class ServerSession {
     /// Whether so many replies to a Redis client are unsent that its commands are paused. This
     /// happens because many client libraries send an entire pipeline before they read any reply.
     var isOutputBacklogged: Bool {
-        resp != nil && !isClosing && connection.output.count >= RedisConnection.outputHighWaterMark
+        resp != nil && !isClosing && connection.output.count >= IOBuffer.outputHighWaterMark
     }
 
     /// Bytes transferred on the connection so far, used to detect a stalled client. Received bytes

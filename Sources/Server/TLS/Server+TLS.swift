@@ -1,6 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
-import GrepvineFrontends
+import GrepvineReplication
 import GrepvineTransport
 
 /// TLS on accepted connections, and the reloading of certificates (design decision 0074).

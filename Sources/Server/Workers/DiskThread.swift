@@ -1,7 +1,6 @@
 import Glibc
 import GrepvineDistCore
-import GrepvineEngine
-import GrepvineStorage
+import GrepvineReplication
 import GrepvineTransport
 
 /// Worker thread for blocking disk I/O. It syncs write-ahead log files, writes checkpoints and

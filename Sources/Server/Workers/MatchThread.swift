@@ -1,5 +1,4 @@
 import CLinux
-import GrepvineDistCore
 import GrepvineScan
 import GrepvineTransport
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// Measures the bytes that anti-entropy sends between two replicas to find and repair their

@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineEngine
 
 /// Checks the history of client operations as it is recorded, in the manner of Jepsen. The checker
 /// sees only invocations and replies, never the state of a node.

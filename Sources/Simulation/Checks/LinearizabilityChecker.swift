@@ -1,6 +1,3 @@
-import GrepvineEngine
-import GrepvineScan
-
 /// Linearizability checker for the history of one key. Some total order of the calls must explain
 /// every reply, with each call taking effect between its invocation and its completion and each
 /// write applied at most once. The check uses values and not versions, because a write that is

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 
 /// What a majority of a key's owners had in common before the joint phase of a move.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 
 /// Checks invariants of the cluster's internal state, and the results of greps.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 
 /// The newest write of a key that was acknowledged at QUORUM or ALL.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// Checks the spans of a run with `SimulationOptions.recordsSpans`.
 extension Simulator {

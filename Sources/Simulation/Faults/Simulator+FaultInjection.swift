@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// The schedule of one kind of fault, and whether such a fault is currently active in the run.
 struct FaultScheduleState {

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineStorage
 
 /// Links with limited bandwidth.

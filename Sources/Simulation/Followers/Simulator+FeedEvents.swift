@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 
 /// Applies the events that a follower receives, and checks each against the feed's guarantee.

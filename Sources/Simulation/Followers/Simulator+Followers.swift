@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// Drives the followers: they poll, pause, disconnect, and resume at other nodes.
 extension Simulator {

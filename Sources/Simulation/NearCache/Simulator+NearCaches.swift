@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// Drives the clients' near caches as the Swift client's event loop does.
 extension Simulator {

@@ -1,5 +1,3 @@
-import GrepvineEngine
-
 /// Priority queue of scheduled events, implemented as a binary heap. Events are ordered by time and
 /// then by insertion order, so ties are broken deterministically.
 struct EventQueue<Event> {

@@ -1,7 +1,9 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineScan
+import GrepvineServices
 import GrepvineTransport
 
 /// A simulated host. It holds the state that survives a crash of its node: network address, clock

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineTransport
 
 /// Simulates the connections between the owners and the clients that coordinate. A client's frames

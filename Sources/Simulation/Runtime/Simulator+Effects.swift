@@ -1,7 +1,9 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineScan
+import GrepvineServices
 import GrepvineTransport
 
 /// Executes a node's effects and sends its frames on the simulated network and disk, as the server

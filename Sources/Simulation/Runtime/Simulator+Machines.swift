@@ -1,5 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Starts, crashes and resumes simulated processes.

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineTransport
 
 /// Simulates the server's connections between peers, using the production sessions at both ends.

@@ -1,7 +1,9 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineReplication
 import GrepvineSearch
+import GrepvineServices
 
 /// Deterministic simulator of a cluster, in the style of FoundationDB and TigerBeetle. It runs the
 /// production `Node` state machines on one thread with a virtual clock, network and disks. The

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// Record of a run: a hash that must be equal for all runs of a seed and, optionally, a readable

@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// The progress of the operator through a `TopologyScript`. The operator judges a step by the
 /// newest topology, not by replies, and repeats its request until the step has taken effect.
 struct SimulatedOperator {

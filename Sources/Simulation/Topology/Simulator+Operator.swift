@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// The simulated operator: starts and destroys machines, and requests changes of the topology.
 extension Simulator {

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// The operator's steps that destroy machines or cut them off.
 extension Simulator {

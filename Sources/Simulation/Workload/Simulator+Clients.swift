@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 
 /// Simulated clients: sends their requests, handles responses and times them out.
 extension Simulator {

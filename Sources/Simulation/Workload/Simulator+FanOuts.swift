@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// Clients that coordinate their own reads and writes. The quorum coordinators and the handling of

@@ -1,5 +1,3 @@
-import GrepvineDistCore
-
 /// In-place updates (design decision 0045). A record of exactly the same size as its predecessor
 /// overwrites it, which leaves no dead bytes to compact.
 extension RecordStore {

@@ -2,6 +2,10 @@
 /// consumed at the head. The buffer grows on demand and has no limit of its own: the caller must
 /// check `count` against its limit before appending.
 package struct IOBuffer: ~Copyable {
+    /// A connection starts no request while its output holds this many bytes, because a short
+    /// request can have a large reply.
+    package static var outputHighWaterMark: Int { 1 << 20 }
+
     private var base: UnsafeMutableRawPointer?
     private var head = 0
     private var tail = 0

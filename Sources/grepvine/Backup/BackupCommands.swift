@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 extension Command {
@@ -27,7 +28,7 @@ extension Command {
         var unreadable: [(key: Key, failure: Failure)] = []
         var isFinished = false
         defer { if !isFinished { writer.discard() } }
-        try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
+        try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
             while !reader.isFinished {
                 for (key, result) in try await reader.next(client) {
                     switch result {

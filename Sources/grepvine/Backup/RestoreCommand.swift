@@ -4,6 +4,7 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineServer
 import GrepvineStorage
+import GrepvineTools
 import GrepvineTransport
 
 extension Command {
@@ -25,7 +26,7 @@ extension Command {
         let (manifest, files) = try withCommandError { () throws(DataDirectoryError) in
             (try BackupManifest(of: directory), try RecordFileReport.files(at: directory))
         }
-        return try await invocation.cluster.allowingValueSize(Server.maxValueSize).use { client in
+        return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
             if !invocation.values.toggle("overwrite") {
                 try await client.requireNoKeys(in: listing)
             }
@@ -33,30 +34,6 @@ extension Command {
             let evictions = await EvictionCheck(client, invocation.console)
             let code = try await run.run(files, client)
             return await evictions.finish(code)
-        }
-    }
-}
-
-extension Client {
-    /// Throws if any owner has a key of the listing for which `isSelected` holds, or if some
-    /// partitions cannot be searched.
-    func requireNoKeys(
-        in listing: GrepQuery, where isSelected: ((Key) -> Bool)? = nil
-    ) async throws {
-        var query = listing
-        query.options.searchesAllOwners = true
-        if isSelected == nil { query.limit = 1 }
-        for try await event in grep(query) {
-            if case .summary(let summary) = event, !summary.reasons.isSubset(of: [.stale]) {
-                throw CommandError(
-                    "cannot tell whether the cluster is empty: \(summary.missing.count) partitions"
-                        + " were not searched; nothing was written; try again, or use --overwrite")
-            }
-            guard case .hit(let hit) = event, isSelected?(hit.key) ?? true else { continue }
-            let key = JSONWriter.quoted(hit.key.description)
-            throw CommandError(
-                "the cluster is not empty (found key \(key)); nothing was written; use"
-                    + " --overwrite to replace existing keys")
         }
     }
 }

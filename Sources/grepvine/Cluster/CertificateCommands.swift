@@ -1,5 +1,5 @@
 import GrepvineServer
-import GrepvineTransport
+import GrepvineTools
 
 /// The commands that issue TLS certificates. They work on files and contact no node.
 extension Command {

@@ -1,7 +1,8 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineEngine
-import GrepvineFrontends
+import GrepvineReplication
+import GrepvineReports
+import GrepvineTools
 
 /// An estimate of the data that nodes evict because a cluster setting changes.
 enum EvictionForecast {

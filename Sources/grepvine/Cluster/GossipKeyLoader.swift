@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 /// Reads gossip encryption keys from settings, files and command-line arguments.

@@ -1,5 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineJSON
+import GrepvineTools
 import GrepvineTransport
 
 /// The commands that manage gossip encryption keys.

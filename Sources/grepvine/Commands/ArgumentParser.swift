@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// Parses the arguments after a command's name: `--flag value`, `--flag=value`, `--no-flag`, `-n`,
 /// combined short flags such as `-inC2`, and `--` to end the flags.
 struct ArgumentParser {

@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// All subcommands, in the order in which help lists them.
 extension Command {
     static let all: [Command] = [
@@ -15,4 +17,9 @@ extension Command {
         .keyringRemove, .chaosSet, .chaosPartition, .chaosShow, .chaosHeal, .bench, .man,
         .completion, .version,
     ]
+
+    var settings: [Setting] { Setting.accepted(by: name) }
+
+    /// The commands whose names begin with this one's, such as `topology plan` for `topology`.
+    var subcommands: [Command] { Self.all.filter { $0.name.hasPrefix(name + " ") } }
 }

@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// The entry point of `grepvine`: finds the subcommand, resolves its settings, runs it, and
 /// converts any error into a message and an exit code.
 enum CommandLineTool {

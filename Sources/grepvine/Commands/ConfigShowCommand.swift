@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineTransport
+import GrepvineJSON
+import GrepvineTools
 
 extension Command {
     static let configShow = Command(
@@ -33,7 +34,7 @@ enum SettingFormatter {
         let name = settings.map(\.name.count).max() ?? 0
         let value = min(40, settings.map(\.value.count).max() ?? 0)
         return settings.map { setting in
-            HelpPage.padded(setting.name, name) + "  " + HelpPage.padded(setting.value, value)
+            TextLayout.padded(setting.name, name) + "  " + TextLayout.padded(setting.value, value)
                 + "  " + setting.origin + "\n"
         }.joined()
     }

@@ -1,6 +1,7 @@
 import GrepvineDistCore
+import GrepvineJSON
 import GrepvineServer
-import GrepvineTransport
+import GrepvineTools
 
 extension Command {
     static let inspect = Command(

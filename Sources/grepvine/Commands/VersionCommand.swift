@@ -1,5 +1,6 @@
-import GrepvineEngine
+import GrepvineJSON
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 extension Command {

@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// Generates the `--help` pages from the command and setting tables.
 enum HelpPage {
     private static let width = 100
@@ -25,7 +27,7 @@ enum HelpPage {
 
     private static func list(_ commands: [Command]) -> String {
         let widest = commands.map { usage($0).count }.max() ?? 0
-        return commands.map { "  " + padded(usage($0), widest) + "  " + $0.summary }
+        return commands.map { "  " + TextLayout.padded(usage($0), widest) + "  " + $0.summary }
             .joined(separator: "\n")
     }
 
@@ -83,10 +85,6 @@ enum HelpPage {
         let margin = String(repeating: " ", count: indent)
         return String(
             TextLayout(width: width).paragraph(text, prefix: margin, indent: indent).dropLast())
-    }
-
-    static func padded(_ text: String, _ width: Int) -> String {
-        text + String(repeating: " ", count: max(0, width - text.count))
     }
 }
 

@@ -1,4 +1,5 @@
-import GrepvineEngine
+import GrepvineDistCore
+import GrepvineTools
 
 /// Generates the manual page, in roff, from the command and setting tables.
 enum ManualPage {

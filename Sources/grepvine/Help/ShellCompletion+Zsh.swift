@@ -1,3 +1,5 @@
+import GrepvineTools
+
 extension ShellCompletion {
     static var zsh: String {
         """

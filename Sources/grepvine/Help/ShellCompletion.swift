@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// Generates shell completion scripts from the command and setting tables.
 enum ShellCompletion {
     static let shells = ["bash", "zsh", "fish"]

@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// An example command line and its explanation, for help and the manual page.
 struct UsageExample: Hashable, Sendable {
     /// The arguments after `grepvine` in shell syntax; an argument that contains spaces is

@@ -1,8 +1,7 @@
 import Glibc
-import GrepvineClient
-import GrepvineEngine
-import GrepvineFrontends
+import GrepvineHTTP
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 extension Command {

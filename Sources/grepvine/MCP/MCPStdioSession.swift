@@ -1,6 +1,8 @@
 import GrepvineClient
 import GrepvineDistCore
-import GrepvineFrontends
+import GrepvineHTTP
+import GrepvineJSON
+import GrepvineTools
 import GrepvineTransport
 import Synchronization
 

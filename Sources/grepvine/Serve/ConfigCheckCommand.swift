@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 
 extension Command {
     static let configCheck = Command(

@@ -2,6 +2,7 @@ import Glibc
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 extension Command {

@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineTools
 
 /// The datagram socket of a service manager, which `NOTIFY_SOCKET` names; see sd_notify(3).
 final class NotifySocket: Sendable {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 /// Implements `serve --cores N`, which runs N nodes in one process with one thread each. The nodes

@@ -1,6 +1,8 @@
 import Glibc
 import GrepvineDistCore
+import GrepvineJSON
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 extension Command {

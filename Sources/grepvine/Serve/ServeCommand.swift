@@ -3,6 +3,7 @@ import GrepvineDistCore
 import GrepvineGossip
 import GrepvineScripting
 import GrepvineServer
+import GrepvineTools
 
 extension Command {
     static let serve = Command(
@@ -58,7 +59,7 @@ extension ServerConfiguration {
         node.use(gossipPreset: values.text("gossip-preset"))
         for setting in values.settings {
             guard let text = values.optionalText(setting.flag) else { continue }
-            setting.binding?.set(&self, text)
+            (setting.binding as? SettingBinding)?.set(&self, text)
         }
         node.limits.maxConcurrentSearches = node.limits.maxConcurrentGreps
         node.gossip.minDeadProbeDelay = min(

@@ -1,4 +1,5 @@
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 /// The nodes that `serve` starts. Creating a plan makes every check that needs no port and changes

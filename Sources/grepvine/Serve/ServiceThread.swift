@@ -1,6 +1,7 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 /// The thread that runs a `ServiceState`: it probes the nodes and notifies the service manager.

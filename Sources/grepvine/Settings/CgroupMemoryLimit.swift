@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTools
 
 /// Reads the memory limit of the process's control group, as set by a container runtime or systemd.
 struct CgroupMemoryLimit {

@@ -1,5 +1,5 @@
-import GrepvineDistCore
-import GrepvineTransport
+import GrepvineJSON
+import GrepvineTools
 
 /// A JSON configuration file. Settings are nested objects or dotted keys; comments and trailing
 /// commas are allowed.

@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// Reads settings from environment variables that begin with `GREPVINE_`.
 enum EnvironmentSource {
     /// Variables that are used by scripts, tests and container images and are not settings.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 
 /// Binds a setting to a property of `ServerConfiguration`. The property's initial value is also the
 /// setting's default, so each default is defined once.
@@ -20,6 +21,22 @@ struct SettingBinding: Sendable {
             }
             configuration[keyPath: path] = value
         }
+    }
+}
+
+extension Setting {
+    /// Declares a node setting that is bound to the configuration property at `path`. Unless a
+    /// default is given, the property's initial value is used.
+    init<Value: SettingConvertible>(
+        key: String, _ kind: SettingKind, to path: SettingBinding.Path<Value>,
+        default defaultValue: DefaultValue? = nil, _ section: Section, for commands: [String],
+        _ help: String
+    ) {
+        let binding = SettingBinding(path, kind)
+        let initialValue = binding.text(ServerConfiguration()).map(DefaultValue.text) ?? .none
+        self.init(
+            key, kind, binding, defaultValue ?? initialValue, section, commands, nil,
+            isSecret: false, help)
     }
 }
 

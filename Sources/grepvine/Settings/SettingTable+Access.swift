@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTools
 
 /// The flags with which a command authenticates, and those that describe users and tokens.
 extension Setting {

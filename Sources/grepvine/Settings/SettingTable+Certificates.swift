@@ -1,5 +1,5 @@
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 
 /// The flags of `certs` and `dev --secure`, and the address that a node advertises to clients.
 extension Setting {

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineServer
+import GrepvineTools
 
 /// Settings for fault injection: `--enable-chaos` on nodes and the flags of the `chaos` commands.
 extension Setting {

@@ -1,6 +1,6 @@
-import GrepvineDistCore
 import GrepvineGossip
 import GrepvineServer
+import GrepvineTools
 
 /// Tuning settings for the gossip membership protocol. `gossip.preset` supplies their defaults, and
 /// each can be overridden. All nodes of a cluster should use the same values.

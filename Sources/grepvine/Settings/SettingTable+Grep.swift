@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTools
 
 /// The flags of `grep`. Flags that ripgrep also has keep its names and meanings.
 extension Setting {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTools
 
 /// Flags of `jobs`, and those with which `grep` starts a job.
 extension Setting {

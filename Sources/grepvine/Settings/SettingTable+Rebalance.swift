@@ -1,5 +1,5 @@
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 
 /// Settings for growing and shrinking a cluster.
 extension Setting {

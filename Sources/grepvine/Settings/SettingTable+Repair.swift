@@ -1,4 +1,5 @@
 import GrepvineServer
+import GrepvineTools
 
 /// Settings for hinted handoff, anti-entropy repair, tombstone purging and scrubbing (periodic
 /// checksum verification).

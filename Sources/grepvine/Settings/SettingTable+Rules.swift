@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// The flags that describe a prefix rule.
 extension Setting {
     static let ruleCommands = ["rule set", "rule list", "rule show", "rule delete"]

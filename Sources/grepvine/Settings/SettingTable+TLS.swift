@@ -1,4 +1,5 @@
 import GrepvineServer
+import GrepvineTools
 
 /// The settings for TLS and authentication.
 extension Setting {

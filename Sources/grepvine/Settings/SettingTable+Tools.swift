@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineTools
 
 /// The flags of `load`, `import`, `export` and `bench`.
 extension Setting {

@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 
 /// Settings for the sampling and export of traces.
 extension Setting {

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+import GrepvineTools
 
 /// The flags of `watch`, and those with which `grep` follows new matches.
 extension Setting {

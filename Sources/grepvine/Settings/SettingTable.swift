@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 
 /// The table of all settings of all commands, in the order used by help and `config show`.
 extension Setting {
@@ -186,7 +186,7 @@ extension Setting {
                 + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "
                 + "that have expired or were not read recently are evicted, oldest first."),
         Setting(
-            key: "max.valueSize", .bytes(1...Server.maxValueSize), to: \.node.limits.maxValueSize,
+            key: "max.valueSize", .bytes(1...Record.maxValueSize), to: \.node.limits.maxValueSize,
             .limits,
             for: nodes + ["load"],
             "Maximum size of one value, up to 16m."),

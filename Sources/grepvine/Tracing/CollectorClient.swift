@@ -1,8 +1,7 @@
 import CCurl
 import CZlib
 import GrepvineDistCore
-import GrepvineEngine
-import GrepvineTransport
+import GrepvineTools
 
 /// A blocking HTTP client for the endpoint of an OTLP collector.
 final class CollectorClient: @unchecked Sendable {

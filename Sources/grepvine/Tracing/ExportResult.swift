@@ -1,5 +1,5 @@
-import GrepvineDistCore
-import GrepvineTransport
+import GrepvineJSON
+import GrepvineTools
 
 /// The result of one request to a collector, as the OTLP specification classifies it.
 enum ExportResult: Hashable, Sendable {

@@ -1,3 +1,5 @@
+import GrepvineTools
+
 /// Reads OpenTelemetry's standard environment variables into the trace settings that no other
 /// source has set.
 struct OpenTelemetryEnvironment {

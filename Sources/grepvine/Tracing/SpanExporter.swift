@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 import Synchronization
 

@@ -1,5 +1,5 @@
 import GrepvineDistCore
-import GrepvineEngine
+import GrepvineReplication
 
 /// The spans of one node that wait for export, and the counts of those that have left the queue.
 struct SpanQueue {

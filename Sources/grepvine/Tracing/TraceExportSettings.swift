@@ -1,6 +1,6 @@
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineServer
+import GrepvineTools
 import GrepvineTransport
 
 /// The validated settings for the export of spans. Its errors never quote a URL or a header's

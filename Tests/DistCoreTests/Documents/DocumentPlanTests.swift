@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import Testing
 
 @Suite("The type, lifetime and schema of a document")

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import GrepvineDistCore
+@testable import GrepvineDocuments
 
 @Suite("Splitting and scanning of documents")
 struct DocumentSplitterTests {

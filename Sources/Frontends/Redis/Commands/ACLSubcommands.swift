@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineServices
 import GrepvineTransport
 
 /// The subcommands of ACL. Users belong to the cluster, so a change applies to every node.

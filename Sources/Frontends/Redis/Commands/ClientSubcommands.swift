@@ -1,5 +1,7 @@
 import GrepvineDistCore
-package import GrepvineEngine
+import GrepvineEngine
+package import GrepvineReplication
+package import GrepvineServices
 import GrepvineTransport
 
 /// The subcommands of CLIENT.

@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineStorage
 import GrepvineTransport
 

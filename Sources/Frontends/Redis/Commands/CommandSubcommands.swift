@@ -1,6 +1,5 @@
 import GrepvineDataTypes
 import GrepvineDistCore
-import GrepvineEngine
 import GrepvineTransport
 
 /// The subcommands of COMMAND, which describe the command table.

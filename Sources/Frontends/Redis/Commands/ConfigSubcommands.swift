@@ -1,6 +1,6 @@
-import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// The subcommands of CONFIG. They expose the settings that Redis tools read, under Redis's names.

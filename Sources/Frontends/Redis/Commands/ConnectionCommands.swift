@@ -1,5 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Commands that inspect or change the connection itself.

@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// The commands of the data types (hashes, lists, sets, streams and so on). They are declared and

@@ -1,5 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Implements `GREP pattern [option …]`. The reply holds the hits, then a summary that says whether

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// The arguments of `HELLO [version [AUTH user password] [SETNAME name]]`.

@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Pub/Sub commands. Messages reach subscribers on every node.

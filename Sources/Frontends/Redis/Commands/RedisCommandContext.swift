@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// A command handler's access to the connection that sent the command.

@@ -1,6 +1,8 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// EVAL and its variants, SCRIPT and FUNCTION (design decision 0034).

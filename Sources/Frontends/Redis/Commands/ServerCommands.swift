@@ -1,5 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
 import GrepvineTransport
 
 /// Commands for operators: information about the node, monitoring, configuration and ACL.

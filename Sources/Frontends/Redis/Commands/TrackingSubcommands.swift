@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineServices
 import GrepvineTransport
 
 /// The subcommands of CLIENT that control client-side caching.

@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineTransport
 
 /// MULTI, EXEC, DISCARD, WATCH and UNWATCH.

@@ -1,0 +1,117 @@
+package import GrepvineDistCore
+import GrepvineJSON
+
+/// One line of `grepvine export`: a key with its content type, expiry time and value.
+///
+///     {"$key":"greeting","type":"text","expires":1800000000000,"value":"hello\n"}
+///
+/// The first member is `$key`, which distinguishes a record from a plain document. A key or value
+/// that is not text is written as `{"bytes":"BASE64"}`. `expires` is optional and counts
+/// milliseconds since the Unix epoch. `type` is `bytes` if it is absent.
+package struct ExportRecord: Hashable, Sendable {
+    /// The reason why a line that begins like a record is not one.
+    package struct FormatError: Error, Hashable, Sendable {
+        package let reason: String
+    }
+
+    /// The key, without the prefix of an import. `Key.isValid` has not been checked.
+    package var key: [UInt8]
+    /// The type of a string or of an unchunked collection; never an internal type.
+    package var contentType: ContentType
+    package var expiry: WallTime?
+    package var value: [UInt8]
+
+    package init(key: [UInt8], contentType: ContentType, expiry: WallTime?, value: [UInt8]) {
+        self.key = key
+        self.contentType = contentType
+        self.expiry = expiry
+        self.value = value
+    }
+
+    /// Whether `line` begins with `{"$key"`, apart from white space.
+    package static func isRecord(_ line: UnsafeRawBufferPointer) -> Bool {
+        var index = 0
+        func skip(_ token: [UInt8]) -> Bool {
+            while index < line.count, unsafe line[index] <= 0x20 { index += 1 }
+            for byte in token {
+                guard index < line.count, unsafe line[index] == byte else { return false }
+                index += 1
+            }
+            return true
+        }
+        return skip(openingBrace) && skip(keyName)
+    }
+
+    /// Parses a line for which `isRecord` is true.
+    package init(parsing line: [UInt8]) throws(FormatError) {
+        self.init(key: [], contentType: .bytes, expiry: nil, value: [])
+        var json = JSONTokenizer(line, maxDepth: 2)
+        var seen: [String] = []
+        do {
+            guard try json.nextValue() == .object else { throw Self.invalid("expected an object") }
+            while try json.nextMember() {
+                let name = String(decoding: json.string.prefix(40), as: UTF8.self)
+                guard !seen.contains(name) else { throw Self.invalid("\(name) occurs twice") }
+                seen.append(name)
+                try readMember(name, &json)
+            }
+            try json.finish()
+        } catch {
+            throw error as? FormatError ?? FormatError(reason: "\(error)")
+        }
+        for name in ["$key", "value"] where !seen.contains(name) {
+            throw Self.invalid("\(name) is missing")
+        }
+    }
+
+    /// The value of the member `type`: a name, or the decimal tag of a type that has none.
+    package var typeName: String {
+        Self.types.first { $0.type == contentType }?.name ?? "\(contentType.rawValue)"
+    }
+
+    private static let openingBrace = Array("{".utf8)
+    private static let keyName = Array(#""$key""#.utf8)
+    private static let types: [(name: String, type: ContentType)] = [
+        ("bytes", .bytes), ("text", .text), ("json", .json), ("hash", .hash), ("list", .list),
+        ("set", .set), ("zset", .sortedSet), ("stream", .stream),
+    ]
+
+    private mutating func readMember(_ name: String, _ json: inout JSONTokenizer) throws {
+        switch name {
+        case "$key": key = try Self.readBytes(of: name, &json)
+        case "value": value = try Self.readBytes(of: name, &json)
+        case "type":
+            let text = String(decoding: try Self.readBytes(of: name, &json), as: UTF8.self)
+            let unnamed = UInt8(text).map(ContentType.init).flatMap {
+                $0.isInternal || $0.isCollection ? nil : $0
+            }
+            guard let type = Self.types.first(where: { $0.name == text })?.type ?? unnamed else {
+                throw Self.invalid("type must be one of \(Self.types.map(\.name))")
+            }
+            contentType = type
+        case "expires":
+            guard try json.nextValue() == .number, let time = json.integer, time > 0 else {
+                throw Self.invalid("expires must be a positive integer")
+            }
+            expiry = WallTime(milliseconds: time)
+        default: throw Self.invalid("unknown member \(name.debugDescription)")
+        }
+    }
+
+    private static func readBytes(of name: String, _ json: inout JSONTokenizer) throws -> [UInt8] {
+        let token = try json.nextValue()
+        if token == .string { return json.string }
+        if token == .object, try json.nextMember(), json.string.elementsEqual("bytes".utf8),
+            try json.nextValue() == .string
+        {
+            var text = json.string
+            for _ in 0..<2 where text.last == UInt8(ascii: "=") { text.removeLast() }
+            if let bytes = Base64.decoded(text), try !json.nextMember() { return bytes }
+        }
+        throw invalid(#"\#(name) must be a string or {"bytes":"BASE64"}"#)
+    }
+
+    private static func invalid(_ reason: String) -> FormatError {
+        FormatError(reason: "invalid export record: \(reason)")
+    }
+}

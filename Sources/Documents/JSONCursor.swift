@@ -1,0 +1,174 @@
+import GrepvineDistCore
+
+/// A position in a JSON text, which checks the syntax that it moves past. It builds no tokens,
+/// reports no reasons and does not allocate. The syntax is that of `JSONTokenizer` with the option
+/// `loneSurrogates`. After a method has failed, the position is unspecified.
+///
+/// The text must outlive the cursor. The unsafe reads are in `byte(at:)` and `skipPlainCharacters`;
+/// both check the length first.
+@safe struct JSONCursor {
+    private let text: UnsafeRawBufferPointer
+    private(set) var index = 0
+    /// Whether the last string had an escape sequence.
+    private(set) var hasEscape = false
+
+    init(_ text: UnsafeRawBufferPointer) { unsafe self.text = text }
+
+    /// Moves past any whitespace and returns the next byte, or 0 at the end of the text.
+    @inline(__always)
+    mutating func peek() -> UInt8 {
+        while byte(at: index).isJSONWhitespace { index &+= 1 }
+        return byte(at: index)
+    }
+
+    /// Returns whether only whitespace is left.
+    mutating func finish() -> Bool { unsafe peek() == 0 && index == text.count }
+
+    /// Moves past any whitespace, and past `character` if that follows.
+    @inline(__always)
+    mutating func skip(_ character: Unicode.Scalar) -> Bool {
+        take(character) || byte(at: index) <= 0x20 && skipWhitespace(before: character)
+    }
+
+    /// Reads a member's name and the colon. Returns the position of the name between its quotes.
+    @inline(__always)
+    mutating func readName() -> Range<Int>? {
+        guard skip("\"") else { return nil }
+        let start = index
+        guard skipRestOfString() else { return nil }
+        let end = index &- 1
+        return skip(":") ? unsafe Range(uncheckedBounds: (start, end)) : nil
+    }
+
+    /// Moves past a value whose containers are nested at most `maxDepth` deep.
+    @inline(__always)
+    mutating func skipValue(maxDepth: Int) -> Bool {
+        if skip("\"") { return skipRestOfString() }
+        let first = byte(at: index)
+        guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else { return skipScalar() }
+        index &+= 1
+        return maxDepth > 0
+            && skipItems(ofObject: first == UInt8(ascii: "{"), maxDepth: maxDepth &- 1)
+    }
+
+    @inline(never)
+    private mutating func skipItems(ofObject isObject: Bool, maxDepth: Int) -> Bool {
+        let close: Unicode.Scalar = isObject ? "}" : "]"
+        if skip(close) { return true }
+        repeat {
+            guard !isObject || readName() != nil, skipValue(maxDepth: maxDepth) else {
+                return false
+            }
+        } while skip(",")
+        return skip(close)
+    }
+
+    private mutating func skipScalar() -> Bool {
+        switch byte(at: index) {
+        case UInt8(ascii: "t"): return take("t") && take("r") && take("u") && take("e")
+        case UInt8(ascii: "f"): return take("f") && take("a") && take("l") && take("s") && take("e")
+        case UInt8(ascii: "n"): return take("n") && take("u") && take("l") && take("l")
+        default:
+            guard skipInteger(), !take(".") || skipDigits() else { return false }
+            guard take("e") || take("E") else { return true }
+            _ = take("+") || take("-")
+            return skipDigits()
+        }
+    }
+
+    mutating func skipInteger() -> Bool {
+        _ = take("-")
+        return take("0") || skipDigits()
+    }
+
+    private mutating func skipDigits() -> Bool {
+        var end = index
+        while byte(at: end) &- UInt8(ascii: "0") < 10 { end &+= 1 }
+        defer { index = end }
+        return end > index
+    }
+
+    /// Moves past the closing quote of a string whose opening quote has been read.
+    @inline(__always)
+    mutating func skipRestOfString() -> Bool {
+        hasEscape = false
+        skipPlainCharacters()
+        return take("\"") || skipRestOfEscapedString()
+    }
+
+    @inline(never)
+    private mutating func skipRestOfEscapedString() -> Bool {
+        hasEscape = true
+        while take("\\"), let escape = escape(at: index) {
+            index &+= escape.length
+            skipPlainCharacters()
+            if take("\"") { return true }
+        }
+        return false
+    }
+
+    /// Moves to the next quote, backslash or control character, or to the end of the text.
+    @inline(__always)
+    private mutating func skipPlainCharacters() {
+        var end = index
+        defer { index = end }
+        while unsafe end &+ 8 <= text.count {
+            let word = unsafe text.loadUnaligned(fromByteOffset: end, as: UInt64.self)
+            let special = word.littleEndian.specialBytesOfJSONString
+            guard special == 0 else {
+                end &+= special.trailingZeroBitCount >> 3
+                return
+            }
+            end &+= 8
+        }
+        while UInt64(byte(at: end)).specialBytesOfJSONString & 0xff == 0 { end &+= 1 }
+    }
+
+    /// Decodes the bytes that follow a backslash to a UTF-16 code unit. Returns nil if they are not
+    /// a valid escape sequence.
+    func escape(at start: Int) -> (unit: UInt32, length: Int)? {
+        let first = Unicode.Scalar(byte(at: start))
+        switch first {
+        case "\"", "\\", "/": return (first.value, 1)
+        case "b": return (8, 1)
+        case "f": return (12, 1)
+        case "n": return (10, 1)
+        case "r": return (13, 1)
+        case "t": return (9, 1)
+        case "u":
+            var unit: UInt32 = 0
+            for offset in 1...4 {
+                guard let digit = hexDigit(byte(at: start + offset)) else { return nil }
+                unit = unit << 4 | UInt32(digit)
+            }
+            return (unit, 5)
+        default: return nil
+        }
+    }
+
+    @inline(never)
+    private mutating func skipWhitespace(before character: Unicode.Scalar) -> Bool {
+        _ = peek()
+        return take(character)
+    }
+
+    @inline(__always)
+    private mutating func take(_ character: Unicode.Scalar) -> Bool {
+        guard byte(at: index) == UInt8(truncatingIfNeeded: character.value) else { return false }
+        index &+= 1
+        return true
+    }
+
+    /// Returns a byte of the text, or 0, which is valid nowhere in JSON, outside it.
+    @inline(__always)
+    func byte(at position: Int) -> UInt8 {
+        unsafe UInt(bitPattern: position) < UInt(bitPattern: text.count) ? text[position] : 0
+    }
+}
+
+extension UInt8 {
+    @inline(__always)
+    var isJSONWhitespace: Bool {
+        self <= 0x20 && (self == 0x20 || self == 0x0a || self == 0x0d || self == 0x09)
+    }
+}

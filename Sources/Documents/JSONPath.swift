@@ -1,0 +1,72 @@
+package import GrepvineJSON
+
+/// A JSONPath predicate on one document: tests whether a path exists, or whether its value
+/// satisfies a comparison. Examples: `$.user.name`, `$.items[0]`, `$.items[*].price > 10`,
+/// `$..level == "error"`.
+///
+/// Names are bare words or quoted in brackets. `[*]` selects every element, `.*` every child, and
+/// `..name` that name at any depth. The predicate is true if it holds for any selected value.
+package struct JSONPath: Sendable {
+    /// One selector of a path.
+    package enum Step: Sendable {
+        case name([UInt8])
+        case index(Int)
+        /// `.*`: every object member or array element.
+        case child
+        /// `[*]`: every array element.
+        case element
+        /// `..name`: the members with this name at any depth.
+        case descendant([UInt8])
+    }
+
+    package enum Comparison: String, Sendable {
+        case equal = "=="
+        case notEqual = "!="
+        case less = "<"
+        case lessOrEqual = "<="
+        case greater = ">"
+        case greaterOrEqual = ">="
+
+        package func holds<Value: Comparable>(_ left: Value, _ right: Value) -> Bool {
+            switch self {
+            case .equal: left == right
+            case .notEqual: left != right
+            case .less: left < right
+            case .lessOrEqual: left <= right
+            case .greater: left > right
+            case .greaterOrEqual: left >= right
+            }
+        }
+    }
+
+    package let steps: [Step]
+    /// The comparison to apply, or nil to test only that the path exists.
+    package let condition: Condition?
+
+    package struct Condition: Sendable {
+        package let comparison: Comparison
+        package let value: JSONScalar
+
+        package init(comparison: Comparison, value: JSONScalar) {
+            (self.comparison, self.value) = (comparison, value)
+        }
+    }
+
+    /// The maximum number of steps (selectors) in a path. The matcher tracks them in a 64-bit set,
+    /// one bit per step.
+    package static let maxSteps = 60
+
+    package init(steps: [Step], condition: Condition?) {
+        precondition(steps.count <= Self.maxSteps, "a JSON path has \(steps.count) steps")
+        (self.steps, self.condition) = (steps, condition)
+    }
+}
+
+/// A JSON value that is neither an object nor an array.
+package enum JSONScalar: Sendable {
+    case null
+    case bool(Bool)
+    case number(JSONNumber)
+    /// A string, unescaped, as UTF-8.
+    case text([UInt8])
+}

@@ -1,0 +1,388 @@
+import GrepvineDistCore
+import GrepvineGossip
+import GrepvineQueries
+import GrepvineReplication
+import GrepvineServices
+import GrepvineTransport
+
+/// A message from a peer or from this node, and the table of the components that handle each kind.
+struct IncomingMessage {
+    private struct Malformed: Error {}
+
+    private let kind: PeerMessageKind
+    private let envelope: MessageEnvelope
+    /// The body of a peer's frame, which points into the connection's buffer.
+    private var body = UnsafeRawBufferPointer(start: nil, count: 0)
+    /// A message from this node, which was never encoded.
+    private var local: (any DecodablePeerMessage)?
+
+    private var sender: NodeID { envelope.sender }
+    private var request: UInt64 { envelope.request }
+    private var epoch: UInt64 { envelope.header.epoch }
+
+    init(_ kind: PeerMessageKind, _ body: UnsafeRawBufferPointer, _ envelope: MessageEnvelope) {
+        (self.kind, self.envelope) = (kind, envelope)
+        self.body = body
+    }
+
+    init(_ message: any DecodablePeerMessage, _ envelope: MessageEnvelope) {
+        (kind, self.envelope) = (type(of: message).kind, envelope)
+        local = message
+    }
+
+    /// Passes the message to the component that handles it. Returns false if it is malformed.
+    @discardableResult
+    func deliver(to node: inout Node) -> Bool { (try? dispatch(to: &node)) != nil }
+
+    private func decode<Message: DecodablePeerMessage>(_: Message.Type) throws(Malformed) -> Message
+    {
+        precondition(Message.kind == kind, "\(kind) is decoded as \(Message.self)")
+        guard let message = local == nil ? Message(decoding: body) : local as? Message else {
+            throw Malformed()
+        }
+        return message
+    }
+
+    /// Checks the result of a handler that parses the body in place.
+    private func require(_ isValid: Bool) throws(Malformed) {
+        guard isValid else { throw Malformed() }
+    }
+
+    private func dispatch(to node: inout Node) throws(Malformed) {
+        switch kind {
+        case .write: try deliverWrite(to: &node)
+        case .writeReply: try deliverWriteReply(to: &node)
+        case .read:
+            guard let (wantsValue, key) = ReadMessage.decode(body) else { throw Malformed() }
+            node.replica.receiveRead(
+                of: key, prepare: nil, wantsValue: wantsValue, envelope, &node.context)
+        case .readReply:
+            node.reads.handleReadReply(
+                try decode(ReadReplyMessage.self).reply, of: request, from: sender, &node.context,
+                &node.replica)
+        case .topologyPull:
+            _ = try decode(TopologyPullMessage.self)
+            node.context.sendTopology(to: sender)
+        case .topology: try deliverTopology(to: &node)
+        case .partialFrame:
+            _ = try decode(PartialFrameMessage.self)
+            guard let index = node.context.peers.position(of: sender) else { return }
+            node.context.recordDelivery(at: index)
+        case .merkleCompare:
+            let message = try decode(MerkleCompareMessage.self)
+            // Nodes in different epochs may disagree on the partitions that they share.
+            guard epoch == node.context.epoch else { return }
+            node.antiEntropy.handleCompare(
+                message, request, from: sender, &node.context, &node.replica)
+        case .merkleCompareReply:
+            let message = try decode(MerkleCompareReplyMessage.self)
+            guard epoch == node.context.epoch else { return }
+            node.antiEntropy.handleCompareReply(
+                message, request, from: sender, &node.context, &node.replica)
+        case .pull: try deliverPull(to: &node)
+        case .pullReply:
+            node.recovery.handlePullReply(body, request, from: sender, &node.context, &node.replica)
+        case .sketch:
+            node.antiEntropy.handleSketch(
+                try decode(SketchMessage.self), request, from: sender, &node.context, &node.replica)
+        case .sketchReply:
+            node.antiEntropy.handleSketchReply(
+                try decode(SketchReplyMessage.self), request, from: sender, &node.context,
+                &node.replica)
+        case .fetch:
+            node.antiEntropy.handleFetch(
+                try decode(AntiEntropyFetchMessage.self), request, from: sender, &node.context,
+                &node.replica)
+        case .fetchReply:
+            node.antiEntropy.handleFetchReply(
+                body, request, from: sender, &node.context, &node.replica)
+        case .grepOpen:
+            let now = node.now.instant
+            let budget = envelope.deadline.map { $0 - now } ?? .seconds(30)
+            node.greps.onGrepOpen(
+                try decode(GrepOpenMessage.self), request, from: sender, epoch: epoch,
+                budget: budget, &node.context, node.replica)
+        case .grepNext:
+            node.greps.onGrepNext(
+                request, batch: try decode(GrepNextMessage.self).batch, from: sender, &node.context)
+        case .grepCancel:
+            _ = try decode(GrepCancelMessage.self)
+            node.greps.onGrepCancel(request, from: sender, &node.context)
+        case .grepBatch:
+            node.greps.onGrepBatch(
+                try decode(GrepBatchMessage.self), of: request, epoch: epoch, &node.context,
+                node.replica)
+        case .keys:
+            node.keyspaceQueries.onKeys(
+                try decode(KeyspaceQueryMessage.self), request, from: sender, epoch: epoch,
+                &node.context, node.replica)
+        case .keysReply:
+            node.keyspaceQueries.onKeysReply(
+                try decode(KeyspaceQueryResult.self), request, from: sender, epoch: epoch,
+                &node.context, node.replica)
+        case .keyringState:
+            node.keyring.onKeyringState(
+                try decode(KeyringStateMessage.self), request, from: sender, &node.context)
+        case .keyringOffer: node.keyring.onKeyringOffer(body, request, from: sender, &node.context)
+        case .membership: try deliverMembership(to: &node)
+        case .offer:
+            node.antiEntropy.handleOffer(
+                try decode(AntiEntropyOfferMessage.self), request, from: sender, &node.context,
+                node.replica)
+        case .watermark:
+            _ = try decode(WatermarkMessage.self)
+            let reply = WatermarkReplyMessage(node.watermark)
+            _ = node.context.send(reply, request, to: sender)
+        case .watermarkReply:
+            node.tombstoneGC.handleWatermarkReply(
+                try decode(WatermarkReplyMessage.self), request, from: sender, &node.context,
+                &node.replica)
+        case .horizonPropose:
+            let message = try decode(HorizonProposeMessage.self)
+            guard node.context.admits(epoch: epoch, for: message.partition),
+                !node.replica.moves.delaysPurge(of: message.partition, node.context)
+            else { return }
+            node.tombstoneGC.handlePropose(
+                message, request, from: sender, &node.context, &node.replica)
+        case .horizonAck:
+            node.tombstoneGC.handleAck(
+                try decode(HorizonAckMessage.self), request, from: sender, &node.context,
+                &node.replica)
+        case .horizonSynced:
+            node.tombstoneGC.handleSynced(
+                try decode(HorizonSyncedMessage.self).partition, request, from: sender)
+        case .horizonStable:
+            let message = try decode(HorizonStableMessage.self)
+            node.replica.completePurgeRound(
+                message.round.partition, upTo: message.round.limit, &node.context)
+        case .evict: try require(node.replica.handleEvict(body, from: sender, &node.context))
+        case .behind:
+            node.antiEntropy.handleBehind(
+                try decode(ReplicaBehindMessage.self), &node.context, &node.replica)
+        case .memberReport: try deliverMemberReport(to: &node)
+        case .clock:
+            _ = try decode(ClockMessage.self)
+            node.reporter.sendReport(to: sender, &node.context, node.replica)
+            node.clockSync.onClock(request, to: sender, &node.context)
+        case .clockReply:
+            node.clockSync.onClockReply(
+                try decode(ClockReplyMessage.self), to: request,
+                timestamp: HybridTimestamp(rawValue: envelope.header.clock), from: sender,
+                &node.context, &node.replica)
+        case .prepare:
+            guard let (promise, key) = PaxosPrepareMessage.decode(body) else { throw Malformed() }
+            node.replica.receiveRead(
+                of: key, prepare: promise, wantsValue: promise.wantsValue, envelope, &node.context)
+        case .prepareRejected:
+            _ = try decode(PrepareRejectedMessage.self)
+            node.reads.fail(
+                .refused(.conflict), of: request, from: sender, &node.context, &node.replica)
+        case .promiseRelease:
+            let message = try decode(PromiseReleaseMessage.self)
+            node.replica.releasePromise(message.ballot, on: message.key, Partition(of: message.key))
+        case .forward:
+            node.atomicCommands.handleForward(
+                try decode(ForwardCommandMessage.self), envelope, &node.context, &node.replica)
+        case .forwardReply:
+            node.atomicCommands.handleForwardReply(
+                try decode(ForwardCommandReplyMessage.self).response, of: request, from: sender,
+                &node.context, &node.replica)
+        case .flush:
+            node.flushes.handleFlush(
+                try decode(FlushMessage.self), request, from: sender, &node.context, &node.replica)
+        case .flushReply:
+            node.flushes.handleFlushReply(
+                try decode(FlushReplyMessage.self), envelope, &node.context, &node.replica)
+        case .publish:
+            node.pubSub.onPublish(
+                try decode(PublishMessage.self), request, from: sender, &node.context, &node.replica
+            )
+        case .publishReply:
+            node.pubSub.onPublishReply(
+                try decode(PublishReplyMessage.self), request, from: sender, &node.context)
+        case .writeBatch:
+            try require(
+                node.replica.handleWriteBatch(body, from: sender, epoch: epoch, &node.context))
+        case .writeBatchReply:
+            try require(
+                node.writes.handleWriteBatchReply(body, from: sender, &node.context, &node.replica))
+        case .versionBatch:
+            try require(
+                node.replica.handleReadBatch(body, from: sender, epoch: epoch, &node.context))
+        case .versionBatchReply:
+            try require(
+                node.reads.handleVersionBatchReply(body, from: sender, &node.context, &node.replica)
+            )
+        case .subscribers:
+            node.pubSub.onSubscribers(
+                try decode(SubscribersMessage.self), request, from: sender, &node.context)
+        case .subscribersReply:
+            node.pubSub.onSubscribersReply(
+                try decode(SubscribersReplyMessage.self), request, from: sender, &node.context)
+        case .readBatch:
+            try require(
+                node.replica.handleReadBatch(
+                    body, wantingValues: true, from: sender, epoch: epoch, &node.context))
+        case .readBatchReply:
+            try require(
+                node.reads.handleReadBatchReply(body, from: sender, &node.context, &node.replica))
+        case .outcomeQuery:
+            let reply = node.replica.handleOutcomeQuery(
+                try decode(ForwardedCommandOutcomeQuery.self), for: sender, epoch: epoch,
+                node.context)
+            _ = node.context.send(reply, request, to: sender)
+        case .outcomeReply:
+            node.atomicCommands.handleOutcomeReply(
+                try decode(OutcomeReply.self), of: request, from: sender, &node.context,
+                &node.replica)
+        case .spaceQuery:
+            _ = try decode(SpaceQueryMessage.self)
+            let reply = SpaceReplyMessage(free: node.replica.freeSpace(node.context))
+            _ = node.context.send(reply, request, to: sender)
+        case .spaceReply:
+            node.atomicCommands.handleFreeSpace(
+                try decode(SpaceReplyMessage.self).free, of: sender, for: request, &node.context,
+                &node.replica)
+        case .transactionProgress:
+            let message = try decode(TransactionProgressMessage.self)
+            let deadline = node.context.now.instant + node.context.timeouts.operation
+            node.atomicCommands.activeTransactions[message.transaction] = (sender, deadline)
+        case .chunksPinned:
+            node.atomicCommands.pinnedChunks.pin(
+                allChunksOf: try decode(ChunksPinnedMessage.self).collection,
+                now: node.context.now.instant)
+        case .rebalanceReport:
+            node.rebalancer.record(try decode(RebalanceReport.self), of: sender, node.context)
+            node.rebalancer.scheduleWake(node.context)
+        case .registerRequest:
+            node.register.handleRequest(try decode(RegisterRequest.self), envelope, &node.context)
+        case .registerReply:
+            node.register.handleReply(try decode(RegisterReply.self), envelope, &node.context)
+        case .journalSubscribe:
+            node.journalService.subscribe(
+                try decode(JournalSubscribeMessage.self), as: .init(envelope), &node.context,
+                &node.replica)
+        case .journalCredit:
+            node.journalService.grant(
+                try decode(JournalCreditMessage.self), to: .init(envelope), &node.context)
+        case .journalCancel:
+            _ = try decode(JournalCancelMessage.self)
+            node.journalService.cancel(.init(envelope), &node.context)
+        case .journalBatch:
+            let message = try decode(JournalBatchMessage.self)
+            node.feeds.recipient(of: request)?.receive(message, envelope, &node.context)
+        case .journalInspect:
+            let reply = node.journalService.inspect(
+                try decode(JournalInspectMessage.self), &node.context, node.replica)
+            _ = node.context.send(reply, request, to: sender)
+        case .journalInspectReply:
+            let message = try decode(JournalInspectReply.self)
+            node.feeds.recipient(of: request)?.inspection?.receive(message, envelope)
+        case .journalActivation:
+            node.journalService.activate(
+                for: try decode(JournalActivationMessage.self).remaining, &node.context,
+                &node.replica)
+        case .journalProbe: try deliverJournalProbe(to: &node)
+        case .journalProbeReply:
+            let message = try decode(JournalProbeReply.self)
+            node.feeds.recipient(of: request)?.receive(message, envelope)
+        case .statusQuery:
+            let reply = StatusReplyMessage(
+                response: node.report(try decode(StatusQueryMessage.self).report))
+            _ = node.context.send(reply, request, to: sender)
+        case .statusReply:
+            node.statusQueries.finish(
+                request, try decode(StatusReplyMessage.self).response, &node.context)
+        case .jobNotice: node.jobs.handle(try decode(JobNotice.self), node.context)
+        case .prepareBatch:
+            try require(
+                node.replica.handlePrepareBatch(body, from: sender, epoch: epoch, &node.context))
+        case .acceptBatch:
+            try require(
+                node.replica.handleAcceptBatch(body, from: sender, epoch: epoch, &node.context))
+        case .forwardBatch:
+            try require(
+                node.atomicCommands.handleForwardBatch(body, envelope, &node.context, &node.replica)
+            )
+        case .forwardBatchReply:
+            try require(
+                node.atomicCommands.handleForwardBatchReply(
+                    body, from: sender, &node.context, &node.replica))
+        case .deltaBatch:
+            try require(
+                node.replica.handleDeltaBatch(body, from: sender, epoch: epoch, &node.context))
+        case .deltaBaseMissing:
+            _ = try decode(DeltaBaseMissingMessage.self)
+            node.writes.resend(request, to: sender, &node.context, &node.replica)
+        case .track:
+            node.holders.handle(
+                try decode(TrackMessage.self), envelope, &node.context, &node.replica)
+        case .invalidate:
+            node.tracker.handle(try decode(InvalidateMessage.self), envelope, node.context)
+        }
+    }
+
+    private func deliverWrite(to node: inout Node) throws(Malformed) {
+        guard
+            let reply = node.replica.replicaWrite(
+                body, epoch: epoch, maxValueSize: .max, &node.context)
+        else {
+            throw Malformed()
+        }
+        _ = node.context.send(WriteReplyMessage(reply), request, to: sender)
+    }
+
+    private func deliverWriteReply(to node: inout Node) throws(Malformed) {
+        let message = try decode(WriteReplyMessage.self)
+        if !node.writes.handleWriteReply(
+            message.reply, of: request, from: sender, &node.context, &node.replica)
+        {
+            node.handoff.handleWriteReply(message.reply, of: request, from: sender, &node.context)
+        }
+    }
+
+    private func deliverTopology(to node: inout Node) throws(Malformed) {
+        // Every peer sends each new topology, so most of them need not be decoded.
+        guard epoch != node.context.epoch || node.context.topology?.plan == nil else {
+            return node.formation.stopWaiting(for: sender)
+        }
+        let topology = try decode(TopologyMessage.self).topology
+        node.formation.stopWaiting(for: sender)
+        node.adopt(topology)
+    }
+
+    private func deliverPull(to node: inout Node) throws(Malformed) {
+        let message = try decode(RecoveryPullMessage.self)
+        guard let reply = node.replica.handlePull(message, epoch: epoch, &node.context)
+        else { return }
+        _ = node.context.send(.pullReply, request, reply, to: sender)
+    }
+
+    private func deliverMembership(to node: inout Node) throws(Malformed) {
+        var isMessage = false
+        node.stepGossip {
+            isMessage = $0.receive(stream: Array(body)[...], from: sender, now: $1, into: &$2)
+        }
+        try require(isMessage)
+    }
+
+    private func deliverMemberReport(to node: inout Node) throws(Malformed) {
+        let message = try decode(MemberReportMessage.self)
+        if node.reporter.handle(message, from: sender, &node.context) {
+            node.register.forgetVotes(&node.context)
+            node.recovery.startForOldCopy(seenBy: sender, &node.context, &node.replica)
+        }
+        if node.context.topology == nil { node.seekTopology() }
+    }
+
+    private func deliverJournalProbe(to node: inout Node) throws(Malformed) {
+        let message = try decode(JournalProbeMessage.self)
+        let verified = node.antiEntropy.peerStates.mapValues(\.verifiedAt)
+        guard let reply = node.journalService.probe(message, verified, node.context, node.replica)
+        else { return }
+        _ = node.context.send(reply, request, to: sender)
+        if node.journalService.takeDueComparison(for: message, node.context) {
+            node.antiEntropy.compareNow(&node.context)
+        }
+    }
+}

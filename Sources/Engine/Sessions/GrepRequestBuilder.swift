@@ -1,0 +1,141 @@
+package import GrepvineDistCore
+package import GrepvineJSON
+
+/// A grep request under construction from a pattern and a sequence of options. The Redis and HTTP
+/// front ends share it.
+package struct GrepRequestBuilder {
+    package var query = GrepQuery("")
+    package var timeout: Duration?
+    private var seenOptions: [String] = []
+
+    package init(pattern: [UInt8]) throws(GrepOptionError) {
+        query.pattern = try Self.text(pattern, "pattern", maxLength: 1 << 20)
+    }
+
+    /// Applies an option given as raw bytes. `value` is nil for a flag without a value.
+    package mutating func set(_ option: GrepOption, _ value: [UInt8]?) throws(GrepOptionError) {
+        try markSeen(option)
+        switch option.kind {
+        case .flag(let set):
+            guard try Self.parseFlag(option.name, value) else { return }
+            set(&query)
+        case .number(let range, let set):
+            guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
+                throw GrepOptionError("\(option.name) must be an integer")
+            }
+            try setNumber(option, number, range, set)
+        case .bytes(let set): try setBytes(option, value ?? [], set)
+        case .keyVersion(let set):
+            guard let seen = GrepQuery.KeyVersion(value ?? []) else {
+                throw GrepOptionError(
+                    "\(option.name) must be a key and a version as returned by Grepvine")
+            }
+            set(&query, seen)
+        case .text(let maxLength, let set):
+            let text = try Self.text(value ?? [], option.name, maxLength: maxLength)
+            try set(&query, text)
+        }
+    }
+
+    /// Applies an option given as a member of a JSON object.
+    package mutating func set(_ option: GrepOption, _ value: JSONValue) throws(GrepOptionError) {
+        switch (option.kind, value) {
+        case (_, .array(let values)) where option.isRepeatable:
+            for value in values { try set(option, value) }
+        case (.flag, .bool(let isOn)): try set(option, Array((isOn ? "true" : "false").utf8))
+        case (.number(let range, let set), .number(let number)):
+            try markSeen(option)
+            guard let integer = Int(exactly: number) else {
+                throw GrepOptionError("\(option.name) must be an integer")
+            }
+            try setNumber(option, integer, range, set)
+        case (.bytes, .text(let text)), (.text, .text(let text)), (.keyVersion, .text(let text)):
+            try set(option, Array(text.utf8))
+        default:
+            throw GrepOptionError(
+                "\(option.name) must be \(option.jsonKind), got \(value.kind)")
+        }
+    }
+
+    /// Returns the request after checking that it has no mutually exclusive options. The prefix
+    /// of a request with `db` becomes a prefix of stored keys.
+    package func validated() throws(GrepOptionError) -> GrepRequestBuilder {
+        for (one, other) in [("count", "files"), ("context", "before"), ("context", "after")]
+        where seenOptions.contains(one) && seenOptions.contains(other) {
+            throw GrepOptionError("\(one) and \(other) are mutually exclusive")
+        }
+        var request = self
+        request.query.keyPrefix = try stored(query.keyPrefix)
+        return request
+    }
+
+    /// Returns the stored form of a name or prefix in the query's database.
+    package func stored(_ name: [UInt8]) throws(GrepOptionError) -> [UInt8] {
+        let prefix = DatabaseKeyPrefix.prefix(query.database ?? 0)
+        let limit = Key.maxLength - prefix.count
+        guard name.count <= limit else {
+            throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")
+        }
+        return prefix + name
+    }
+
+    /// Returns whether the request has the option with this name.
+    package func has(_ name: String) -> Bool { seenOptions.contains(name) }
+
+    private mutating func markSeen(_ option: GrepOption) throws(GrepOptionError) {
+        guard option.isRepeatable || !seenOptions.contains(option.name) else {
+            throw GrepOptionError("\(option.name) is specified more than once")
+        }
+        seenOptions.append(option.name)
+    }
+
+    private mutating func setNumber(
+        _ option: GrepOption, _ number: Int, _ range: ClosedRange<Int>,
+        _ set: GrepOption.SetNumber
+    ) throws(GrepOptionError) {
+        guard range.contains(number) else {
+            throw GrepOptionError(
+                "\(option.name) is \(number), it must be between \(range.lowerBound) and"
+                    + " \(range.upperBound)")
+        }
+        set(&self, number)
+    }
+
+    private mutating func setBytes(
+        _ option: GrepOption, _ bytes: [UInt8], _ set: GrepOption.SetBytes
+    ) throws(GrepOptionError) {
+        guard bytes.count <= Key.maxLength else {
+            throw GrepOptionError(
+                "\(option.name) is \(bytes.count) bytes, the limit is \(Key.maxLength)")
+        }
+        set(&query, bytes)
+    }
+
+    package static func parseFlag(_ name: String, _ value: [UInt8]?) throws(GrepOptionError) -> Bool
+    {
+        switch value.map({ String(decoding: $0, as: UTF8.self) }) {
+        case nil, "", "true", "1": true
+        case "false", "0": false
+        default: throw GrepOptionError("\(name) must be true or false")
+        }
+    }
+
+    private static func text(
+        _ bytes: [UInt8], _ subject: String, maxLength: Int
+    ) throws(GrepOptionError) -> String {
+        guard bytes.count <= maxLength else {
+            throw GrepOptionError("\(subject) is \(bytes.count) bytes, the limit is \(maxLength)")
+        }
+        guard let text = String(validating: bytes, as: UTF8.self) else {
+            throw GrepOptionError("\(subject) is not valid UTF-8")
+        }
+        return text
+    }
+}
+
+/// An invalid pattern argument or option in a grep request.
+package struct GrepOptionError: Error, Equatable {
+    package let message: String
+
+    package init(_ message: String) { self.message = message }
+}

@@ -1,0 +1,127 @@
+import GrepvineDataTypes
+package import GrepvineDistCore
+
+/// The permissions that RPC requests need (rule U1).
+extension Request {
+    /// What the request does, in the terms of ACL rules; nil if only a caller with all permissions
+    /// may send it. The switch has no default, so a new request does not compile without a rule.
+    package var operation: Operation? {
+        switch self {
+        case .get(let key, _, _): Operation(.get, key, .read)
+        case .trackedGet(let key, _): Operation(.get, key, .read)
+        // A batch names only keys that the connection has read.
+        case .invalidations: Operation(.get)
+        case .set(let key, _, _, _, _, _): Operation(.set, key, .write)
+        case .delete(let key, _, _): Operation(.delete, key, .write)
+        case .expire(let key, _, _): Operation(.expire, key, .write)
+        case .atomic(let key, let command): command.operation(on: key)
+        // The node checks the key of each document against the scope of the batch.
+        case .ingest: Operation(.set)
+        case .flush: Operation(.flushAll, onAllKeys: .write)
+        case .grep, .grepNext, .grepCancel: Operation(.grep)
+        // The node limits these to the keys that the caller may search.
+        case .changes, .changesNext, .changesCancel, .statistics: Operation(.grep)
+        case .topology: Operation(.clusterSlots)
+        case .members: Operation(CommandRule("cluster|nodes", .slow))
+        case .explain(let key): Operation(CommandRule("cluster|keyslot", .slow), key, .read)
+        case .prefixRule(let key): Operation(.set, key, .write)
+        case .health: .statistics
+        case .repair(let request): request.startsRepair ? Operation(.repair) : .statistics
+        case .settings: Operation(.configGet)
+        case .topologyChange(.set), .topologyChange(.rule): Operation(.configSet)
+        case .topologyChange, .topologyReport, .stopCheck: Operation(.topology)
+        case .job: Operation(.jobs)
+        case .keyring: Operation(.keyring)
+        case .chaos: Operation(.chaos)
+        case .access(let request): Operation(request.rule)
+        case .systemRecord: nil
+        }
+    }
+
+    /// The text for the audit log if the request changes the cluster. `Node.submit` audits changes
+    /// of users and tokens.
+    package var auditedAction: String? {
+        switch self {
+        case .flush: "flush all keys"
+        case .ingest, .prefixRule: nil
+        case .trackedGet, .invalidations: nil
+        case .changes, .changesNext, .changesCancel, .statistics: nil
+        case .topologyChange(.join): "admit the waiting nodes"
+        case .topologyChange(.leave(let names)): "leave: " + names.joined(separator: " ")
+        case .topologyChange(.remove(let names, let force)):
+            (force ? "remove by force: " : "remove: ") + names.joined(separator: " ")
+        case .topologyChange(.abort): "abort the rebalance"
+        case .topologyChange(.set(let name, let value)): "config set \(name) \(value)"
+        case .job: nil
+        case .topologyChange(.rule(let prefix, nil)): "rule delete \(Key(prefix))"
+        case .topologyChange(.rule(let prefix, let rule?)):
+            "rule set \(Key(prefix)) " + rule.encoded.split(separator: "\n").joined(separator: " ")
+        case .keyring(.change): "change the gossip keyring"
+        case .repair(let request): request.startsRepair ? "start a repair" : nil
+        case .chaos(.set): "inject faults"
+        case .systemRecord: nil
+        case .chaos(.heal): "remove injected faults"
+        case .get, .set, .delete, .expire, .atomic, .grep, .grepNext, .grepCancel, .topology,
+            .members, .explain, .settings, .keyring(.list), .chaos(.show), .health,
+            .topologyReport, .stopCheck, .access:
+            nil
+        }
+    }
+}
+
+extension AtomicCommand {
+    /// Returns the operation of a command that the Swift client or the command line sends, and nil
+    /// for any other: a script or a transaction could reach further keys.
+    fileprivate func operation(on key: Key) -> Operation? {
+        if isCollectionRead { return Operation(.get, key, .read) }
+        switch name {
+        case "set": return Operation(.set, key, .readWrite)
+        case "incrby", "delifeq":
+            return Operation(CommandRule(name, [.write, .string, .fast]), key, .readWrite)
+        case ComputeCommand.inspectName: return Operation(.get, key, .read)
+        case ComputeCommand.fillName, ComputeCommand.leaseName:
+            return Operation(.set, key, .readWrite)
+        case CollectionUpload.commandName:
+            let rule = CommandRule("restore", [.keyspace, .write, .slow, .dangerous])
+            return Operation(rule, key, .write)
+        case "together" where isIncrementWithExpiry:
+            return AtomicCommand("incrby").operation(on: key)
+        case "together":
+            // A conditional write has a condition and one command, which its length precedes.
+            guard arguments.count > 3, arguments[2].elementsEqual("\(arguments.count - 3)".utf8)
+            else { return nil }
+            if arguments[3].elementsEqual("set".utf8) { return Operation(.set, key, .readWrite) }
+            return arguments[3].elementsEqual("del".utf8)
+                ? Operation(.delete, key, .readWrite) : nil
+        default: return nil
+        }
+    }
+}
+
+extension Operation {
+    /// Reading a node's statistics, which count the keys of all users.
+    package static let statistics = Operation(.info, onAllKeys: .read)
+
+    fileprivate init(_ rule: CommandRule, _ key: Key, _ access: KeyAccess) {
+        self.init(rule, keys: [(key.bytes, access)])
+    }
+
+    fileprivate init(_ rule: CommandRule, onAllKeys access: KeyAccess) {
+        self.init(rule)
+        wholeDatabases = [(.all, access)]
+    }
+}
+
+/// The rules of operators' requests that have no counterpart in Redis.
+extension CommandRule {
+    fileprivate static let repair = administrative("grepvine|repair")
+    fileprivate static let topology = administrative("grepvine|topology")
+    fileprivate static let keyring = administrative("grepvine|keyring")
+    fileprivate static let chaos = administrative("grepvine|chaos")
+
+    /// Returns whether an ACL rule with this name refers to operators' requests.
+    package static func isOperatorRequest(_ name: String) -> Bool {
+        name == "grepvine"
+            || [repair, topology, keyring, chaos, jobs, allJobs].contains { $0.name == name }
+    }
+}

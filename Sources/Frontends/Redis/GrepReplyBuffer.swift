@@ -1,0 +1,102 @@
+import GrepvineDistCore
+import GrepvineQueries
+
+/// Buffers the hits of one GREP command until the search ends. A RESP array starts with its length,
+/// so the reply cannot be streamed.
+final class GrepReplyBuffer {
+    let query: GrepQuery
+    private let started: Instant
+    private(set) var hits = HitList()
+    /// Estimated size of the reply in bytes.
+    private(set) var size = 0
+    /// True if hits were dropped to keep the reply within its size limit.
+    private(set) var isTruncated = false
+    /// The last matching line included, if the reply holds only part of a single document;
+    /// otherwise 0.
+    private var lastLine = 0
+    private(set) var summary: GrepSummary?
+    private(set) var elapsed = Duration.zero
+
+    init(_ query: GrepQuery, started: Instant) {
+        self.query = query
+        self.started = started
+    }
+
+    /// Adds documents while they fit in `capacity` bytes, and returns false once one does not. If
+    /// even the first document does not fit, it is truncated at a line boundary.
+    ///
+    /// - Parameter isOnlyBuffer: True if no other grep of the connection uses any capacity. At
+    ///   least one matching line is then included, so that paging makes progress.
+    func add(_ newHits: HitList, capacity: Int, isOnlyBuffer: Bool) -> Bool {
+        guard !isTruncated else { return false }
+        var remaining = capacity
+        for index in newHits.indices {
+            let bytes = Self.size(of: newHits.entries[index])
+            guard bytes <= remaining else {
+                isTruncated = true
+                if hits.isEmpty {
+                    addPrefix(of: newHits[index], capacity: remaining, isOnlyBuffer: isOnlyBuffer)
+                }
+                return false
+            }
+            remaining -= bytes
+            size += bytes
+            hits.append(index, of: newHits)
+        }
+        return true
+    }
+
+    private func addPrefix(of hit: DocumentHit, capacity: Int, isOnlyBuffer: Bool) {
+        guard query.output == .lines else { return }
+        let perLine = hit.key.bytes.count + Self.overhead
+        var remaining = capacity - perLine
+        var count = 0
+        for line in hit.lines {
+            remaining -= line.bytes.count + perLine
+            guard remaining >= 0 else { break }
+            if line.isMatch { count += 1 }
+        }
+        if isOnlyBuffer { count = max(count, 1) }
+        guard count > 0 else { return }
+        var part = hit
+        lastLine = part.keepFirst(count, after: query.contextAfter)
+        hits.append(part)
+        size += Self.size(of: hits.entries[hits.count - 1])
+    }
+
+    /// Records the summary. If the reply was truncated, `cursor` encodes the position after the
+    /// last document or line included.
+    func finish(_ summary: GrepSummary, now: Instant, cursor: (GrepPosition) -> String?) {
+        var summary = summary
+        if isTruncated {
+            summary.limitReached = true
+            let last = hits.last
+            summary.cursor =
+                last == nil && query.cursor != nil
+                ? query.cursor
+                : cursor(
+                    GrepPosition(
+                        key: last?.key ?? Key([]), line: lastLine,
+                        matchingLines: lastLine > 0 ? last?.matchingLines ?? 0 : 0))
+        }
+        self.summary = summary
+        elapsed = now - started
+    }
+
+    /// Returns a hit's key as the client names it, without the database's prefix.
+    func name(of key: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+        guard let wanted = query.database, wanted != 0 else { return key }
+        let (database, start) = DatabaseKeyPrefix.split(key.bytes)
+        return database == wanted ? UnsafeRawBufferPointer(rebasing: key[start...]) : key
+    }
+
+    var matchingLines: Int { hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines } }
+
+    /// The reply repeats the key for every line.
+    private static func size(of hit: HitList.Entry) -> Int {
+        (hit.keyLength + overhead) * (hit.lineCount + 1) + hit.textLength
+    }
+
+    /// Bytes added to the size of each line, apart from the key.
+    private static let overhead = 64
+}

@@ -1,0 +1,216 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineJSON
+import GrepvineReplication
+import GrepvineServices
+import GrepvineTransport
+
+/// One HTTP request as its handler sees it: the head, the caller, and the means to use the node and
+/// to respond.
+struct HTTPCall {
+    let request: HTTPRequest
+    /// The request ID, which the response and the log carry.
+    let id: String
+    let started: Instant
+    var caller: Caller
+    /// The percent-decoded text in the place of the route's placeholder, such as the key.
+    var pathArgument: [UInt8] = []
+    var parameters: [HTTPParameter] = []
+    /// The decoded body of a route that buffers it. It is complete in `HTTPHandler.endBody`.
+    var body: [UInt8] = []
+    /// The maximum decoded size of the body in bytes. A handler may lower it in `start`.
+    var bodyLimit = 0
+    /// Whether the connection could serve another request if the response began now.
+    var canKeepAlive = false
+    /// Set while the handler waits for `resume` in the next iteration of the event loop.
+    var hasYielded = false
+    /// The span of a traced request.
+    var span: OpenSpan?
+    /// The policy of the response. Only the page of the web console overrides the default.
+    var contentSecurityPolicy = HTTPHeader.sandboxPolicy
+
+    /// The number of the latest request passed to the node.
+    private(set) var lastNumber: UInt64
+    /// The status of the response; nil until it begins.
+    private(set) var status: Int?
+    private(set) var isFinished = false
+    /// Whether the response has promised that the connection stays open.
+    private(set) var keepsAlive = false
+    private var reservedBytes = 0
+    private var isCounted = false
+
+    /// The memory that the request bodies of all connections of a node may take, in bytes.
+    static let maxBufferedBytes = 256 << 20
+
+    init(_ request: HTTPRequest, id: String, caller: Caller, lastNumber: UInt64, now: Instant) {
+        (self.request, self.id, self.caller) = (request, id, caller)
+        (self.lastNumber, started) = (lastNumber, now)
+    }
+
+    /// Returns the value of a query parameter.
+    func parameter(_ name: String) -> [UInt8]? {
+        parameters.first { $0.name.elementsEqual(name.utf8) }?.value
+    }
+
+    /// Returns the value of a query parameter as text, in which invalid UTF-8 is replaced.
+    func text(_ name: String) -> String? {
+        parameter(name).map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    /// Returns the value of a boolean query parameter, which is true if it has no value.
+    func flag(_ name: String) throws(HTTPProblem) -> Bool? {
+        guard let value = parameter(name) else { return nil }
+        do { return try GrepRequestBuilder.parseFlag(name, value) } catch {
+            throw .badRequest(error.message)
+        }
+    }
+
+    /// Returns the query parameter `prefix`, which is empty if there is none.
+    func keyPrefix() throws(HTTPProblem) -> [UInt8] {
+        let prefix = parameter("prefix") ?? []
+        guard prefix.count <= Key.maxLength else {
+            throw .badRequest("prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        }
+        return prefix
+    }
+
+    /// Returns the level in the query parameter `consistency`; nil if there is none.
+    func consistency() throws(HTTPProblem) -> Consistency? {
+        guard let text = text("consistency") else { return nil }
+        guard let level = Consistency(text) else {
+            throw .badRequest("consistency must be one, local_quorum, quorum or all")
+        }
+        return level
+    }
+
+    /// Checks an operation (rule U1). The first check counts towards the caller's rate limit.
+    mutating func authorize(_ operation: Operation, _ node: inout Node) throws(HTTPProblem) {
+        defer { isCounted = true }
+        guard let denial = node.authorize(&caller, operation, isRepeated: isCounted) else { return }
+        throw HTTPProblem(node.access.failure(for: denial, of: caller, node.context))
+    }
+
+    /// Passes a request to the node, without authorising it. The handler gets the response with the
+    /// returned number, never before this call returns. Many requests may be in flight.
+    @discardableResult
+    mutating func submit(_ request: Request, deadline: Duration? = nil, _ node: inout Node)
+        -> UInt64
+    {
+        let id = nextRequestID()
+        let outer = node.context.enter(span)
+        defer { node.context.enter(outer) }
+        node.handle(.request(request, id, deadline: deadline), at: node.now)
+        return id.number
+    }
+
+    /// Returns an ID under which a result of the node reaches the handler.
+    mutating func nextRequestID() -> RequestID {
+        lastNumber += 1
+        return RequestID(session: caller.session, number: lastNumber)
+    }
+
+    /// Asks for `HTTPHandler.resume` after other connections have had their turn.
+    mutating func yield() { hasYielded = true }
+
+    /// Counts memory that holds the body towards the limit of the node, until the request ends.
+    mutating func reserve(_ bytes: Int, _ node: inout Node) throws(HTTPProblem) {
+        guard node.context.metrics.http.bufferedBytes + bytes <= Self.maxBufferedBytes else {
+            let text = "request bodies fill this node's buffer of \(Self.maxBufferedBytes) bytes"
+            throw HTTPProblem(Failure(.overloaded, text))
+        }
+        reservedBytes += bytes
+        node.context.metrics.http.bufferedBytes += bytes
+    }
+
+    /// Returns reserved memory before the request ends; by default all of it.
+    mutating func release(_ bytes: Int = .max, _ node: inout Node) {
+        let released = min(bytes, reservedBytes)
+        reservedBytes -= released
+        node.context.metrics.http.bufferedBytes -= released
+    }
+}
+
+/// Responses. The body is left out for HEAD, and for the statuses 204 and 304.
+extension HTTPCall {
+    /// Writes a complete response.
+    mutating func respond(
+        _ status: Int, headers: [HTTPHeader] = [], body: UnsafeRawBufferPointer,
+        _ output: inout IOBuffer
+    ) {
+        begin(status, headers, length: body.count, &output)
+        if !request.isHead, status != 204, status != 304 { output.append(body) }
+        isFinished = true
+    }
+
+    mutating func respond(
+        _ status: Int, headers: [HTTPHeader] = [], body: [UInt8] = [], _ output: inout IOBuffer
+    ) {
+        body.withUnsafeBytes { respond(status, headers: headers, body: $0, &output) }
+    }
+
+    /// Writes a complete response whose body is a JSON object with the given members.
+    mutating func respond(
+        _ status: Int, headers: [HTTPHeader] = [], _ output: inout IOBuffer,
+        json members: (inout JSONWriter) -> Void
+    ) {
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes, members)
+        respond(status, headers: [.contentType("application/json")] + headers, body: bytes, &output)
+    }
+
+    /// Begins a response of unknown length. A handler stops writing when `output.isBacklogged`, and
+    /// continues in `resume`.
+    mutating func beginStream(_ status: Int, headers: [HTTPHeader] = [], _ output: inout IOBuffer) {
+        begin(status, headers, length: nil, &output)
+    }
+
+    func write(_ bytes: [UInt8], _ output: inout IOBuffer) {
+        bytes.withUnsafeBytes { write($0, &output) }
+    }
+
+    func write(_ bytes: UnsafeRawBufferPointer, _ output: inout IOBuffer) {
+        guard !request.isHead else { return }
+        guard request.acceptsChunkedEncoding else { return output.append(bytes) }
+        output.appendHTTPChunk(bytes)
+    }
+
+    mutating func endStream(_ output: inout IOBuffer) {
+        if request.acceptsChunkedEncoding, !request.isHead { output.appendHTTPLastChunk() }
+        isFinished = true
+    }
+
+    private mutating func begin(
+        _ status: Int, _ headers: [HTTPHeader], length: Int?, _ output: inout IOBuffer
+    ) {
+        precondition(self.status == nil, "request \(id) has two responses")
+        self.status = status
+        // Without chunked encoding, only closing the connection can mark the end of a stream.
+        keepsAlive = canKeepAlive && (length != nil || request.acceptsChunkedEncoding)
+        var headers = headers + HTTPHeader.common(requestID: id, policy: contentSecurityPolicy)
+        if keepsAlive, !request.acceptsChunkedEncoding {
+            headers.append(HTTPHeader("connection", "keep-alive"))
+        }
+        output.appendHTTPHead(
+            status: status, headers: headers, bodyLength: length,
+            isChunked: request.acceptsChunkedEncoding, keepsAlive: keepsAlive)
+    }
+}
+
+extension HTTPHeader {
+    static func contentType(_ type: String) -> HTTPHeader { HTTPHeader("content-type", type) }
+
+    static let sandboxPolicy = "default-src 'none'; sandbox"
+
+    /// The headers of every response. They keep a browser from running a stored value as a page.
+    static func common(requestID: String, policy: String = sandboxPolicy) -> [HTTPHeader] {
+        [
+            HTTPHeader("x-request-id", requestID), HTTPHeader("x-content-type-options", "nosniff"),
+            HTTPHeader("content-security-policy", policy),
+        ]
+    }
+}
+
+extension IOBuffer {
+    /// Whether a streamed response must wait until the client has read from this output.
+    var isBacklogged: Bool { count >= IOBuffer.outputHighWaterMark }
+}

@@ -1,0 +1,175 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineReplication
+import GrepvineTransport
+
+/// One request on its way from the parsed head to the complete response.
+final class HTTPExchange {
+    var call: HTTPCall
+    private(set) var route: HTTPRoute?
+    /// The problem that ended the request, if any.
+    private(set) var problem: HTTPProblem?
+    /// Whether the request cannot proceed until the client sends more of the body.
+    private(set) var needsInput = false
+    /// Whether the request cannot proceed until the node has capacity. The session resets it.
+    var isThrottled = false
+    private(set) var body: HTTPBodyReader
+    /// When the request, including its body, had been read completely.
+    private(set) var receivedAt: Instant?
+    /// Responses of the node up to this number belong to earlier requests of the connection.
+    let previousNumber: UInt64
+    /// Whether the connection closes after the response.
+    var isLast: Bool
+
+    /// The handler; nil until the caller has been authorised.
+    private var handler: (any HTTPHandler)?
+    private var hasEndedBody = false
+    /// Whether the client holds the body back until it gets `100 Continue`.
+    private var owesContinue: Bool
+
+    /// The bytes of body after which other connections get their turn. A slice counts as at least
+    /// `minSliceCost`, so that tiny chunks do not prolong a turn.
+    private static let bytesPerTurn = 512 << 10
+    private static let minSliceCost = 256
+
+    init(_ call: HTTPCall) {
+        self.call = call
+        body = HTTPBodyReader(call.request)
+        receivedAt = body.isComplete ? call.started : nil
+        previousNumber = call.lastNumber
+        isLast = !call.request.keepsAlive
+        owesContinue = call.request.expectsContinue && !body.isComplete
+    }
+
+    var hasStarted: Bool { handler != nil }
+    var isCancelledByHalfClose: Bool { handler?.isCancelledByHalfClose == true }
+    var isFeed: Bool { handler?.isFeed == true }
+    /// Whether no further response will be written.
+    var isFinished: Bool { call.isFinished || problem != nil }
+
+    /// Finds the route, and refuses a change that a web page asks for.
+    func resolve(in table: [HTTPRoute]) throws(HTTPProblem) -> HTTPRoute {
+        let (route, argument) = try HTTPRoute.matching(call.request, in: table)
+        (self.route, call.pathArgument) = (route, argument)
+        // A browser adds this header to every such request. The web console changes nothing, and
+        // comparing the header with Host would not stop DNS rebinding.
+        guard route.changesData, call.request.header("origin") != nil else { return route }
+        throw HTTPProblem(403, "cross-origin", "a request with an Origin header cannot change data")
+    }
+
+    /// Authorises the authenticated caller and starts the handler.
+    func start(_ route: HTTPRoute, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        if case .operation(let operation) = route.permission {
+            try call.authorize(operation, &node)
+        }
+        call.parameters = try route.query(of: call.request)
+        switch route.body {
+        case .none: call.bodyLimit = Self.maxIgnoredBodySize
+        case .buffered(let limit), .streamed(let limit):
+            call.bodyLimit = limit
+            try body.setEncoding(of: call.request)
+        }
+        try body.checkLength(limit: call.bodyLimit)
+        handler = try route.handler(call)
+        updateKeepAlive()
+        try handler?.start(&call, &node, &output)
+        if !isFinished { try body.checkLength(limit: call.bodyLimit) }
+    }
+
+    private static let maxIgnoredBodySize = 64 << 10
+
+    /// Lets the handler continue, and passes it as much of the body as it wants.
+    func proceed(_ input: inout IOBuffer, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        (needsInput, call.hasYielded) = (false, false)
+        updateKeepAlive()
+        if !isFinished { try handler?.resume(&call, &node, &output) }
+        var budget = Self.bytesPerTurn
+        while !isFinished, !hasEndedBody, handler?.wantsBody == true, !output.isBacklogged {
+            guard budget > 0 else { return call.yield() }
+            isThrottled = route?.waitsForCapacity == true && !node.canAcceptRequests
+            if isThrottled { return }
+            if owesContinue, call.status == nil { output.appendHTTPContinue() }
+            owesContinue = false
+            let step: HTTPBodyReader.Step
+            do throws(HTTPProblem) {
+                step = try body.next(in: &input, limit: call.bodyLimit)
+            } catch {
+                try handler?.failBody(error)
+                return
+            }
+            switch step {
+            case .needsInput:
+                needsInput = true
+                return
+            case .bytes(let bytes):
+                defer { body.advance(&input) }
+                budget -= max(bytes.count, Self.minSliceCost)
+                try pass(bytes, &node, &output)
+            case .end:
+                (hasEndedBody, receivedAt) = (true, receivedAt ?? node.now.instant)
+                updateKeepAlive()
+                try handler?.endBody(&call, &node, &output)
+                if let successor = handler?.successor { handler = successor }
+            }
+        }
+    }
+
+    func deliver(
+        _ response: Response, _ number: UInt64, _ node: inout Node, _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        updateKeepAlive()
+        try handler?.deliver(response, number, &call, &node, &output)
+    }
+
+    func deliver(
+        _ keys: KeyspaceQueryResult, _ number: UInt64, _ node: inout Node, _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        updateKeepAlive()
+        try handler?.deliver(keys, number, &call, &node, &output)
+    }
+
+    /// Ends the request with a problem, which is the response unless another has begun.
+    func fail(_ problem: HTTPProblem, _ node: inout Node, _ output: inout IOBuffer) {
+        guard !isFinished else { return }
+        var problem = route?.changesData == true ? problem.forWrite : problem
+        if problem.status == 400, let route { problem.status = route.badRequestStatus }
+        if route?.name == "ingest" { problem.report(handler?.progress ?? IngestResult()) }
+        abandon(problem, &node)
+        guard call.status == nil else {
+            handler?.endResponse(with: problem, &call, &output)
+            return
+        }
+        updateKeepAlive()
+        call.respond(
+            problem.status, headers: problem.responseHeaders,
+            body: problem.document(requestID: call.id), &output)
+    }
+
+    /// Ends the request without writing anything.
+    func abandon(_ problem: HTTPProblem, _ node: inout Node) {
+        self.problem = problem
+        handler?.cancel(&call, &node)
+    }
+
+    private func pass(_ bytes: UnsafeRawBufferPointer, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        switch route?.body {
+        case .buffered?:
+            try call.reserve(bytes.count, &node)
+            call.body += bytes
+        case .streamed? where !bytes.isEmpty:
+            updateKeepAlive()
+            try handler?.receive(body: bytes, &call, &node, &output)
+        default: break
+        }
+    }
+
+    private func updateKeepAlive() {
+        call.canKeepAlive = !isLast && !owesContinue && body.canDiscard
+    }
+}

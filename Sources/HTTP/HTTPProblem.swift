@@ -1,0 +1,112 @@
+import GrepvineDistCore
+import GrepvineJSON
+import GrepvineTransport
+
+/// An HTTP error response in the problem details format (RFC 9457). `code` is stable and
+/// machine-readable; `detail` is for humans.
+struct HTTPProblem: Error, Equatable {
+    var status: Int
+    let code: String
+    var detail: String
+    var headers: [HTTPHeader] = []
+    /// The counts and errors of an ingest request.
+    var ingestResult: IngestResult?
+
+    static let contentType = "application/problem+json"
+
+    init(_ status: Int, _ code: String, _ detail: String, headers: [HTTPHeader] = []) {
+        self.status = status
+        self.code = code
+        self.detail = detail
+        self.headers = headers
+    }
+
+    init(_ error: HTTPError) { self.init(error.status, Self.code(of: error), error.reason) }
+
+    init(_ failure: Failure) {
+        let status = Self.status(of: failure.code)
+        let headers: [HTTPHeader] =
+            switch status {
+            case 401:
+                ["Bearer", "Basic"].map {
+                    HTTPHeader("www-authenticate", $0 + #" realm="grepvine""#)
+                }
+            case 429, 503: [Self.retryAfter]
+            default: []
+            }
+        self.init(status, failure.code.rawValue, failure.message, headers: headers)
+    }
+
+    static func badRequest(_ detail: String) -> HTTPProblem {
+        HTTPProblem(400, Failure.Code.badRequest.rawValue, detail)
+    }
+
+    static func notFound(_ detail: String) -> HTTPProblem { HTTPProblem(404, "not-found", detail) }
+
+    /// Creates the problem for a failure, or for a response of a type that was not asked for.
+    init(unexpected response: Response) {
+        if case .failure(let failure) = response {
+            self.init(failure)
+        } else {
+            self.init(500, "internal", "the node gave a response of an unexpected type")
+        }
+    }
+
+    /// The outcome of a request whose connection closed. It is only counted and logged.
+    static let disconnected = HTTPProblem(499, "disconnected", "the connection closed")
+
+    /// The problem as the response to a request that changes data. A timeout becomes 503, because
+    /// log shippers repeat a request after 503 but may drop its data after 504.
+    var forWrite: HTTPProblem {
+        status == 504 ? HTTPProblem(503, code, detail, headers: headers + [Self.retryAfter]) : self
+    }
+
+    private static let retryAfter = HTTPHeader("retry-after", "1")
+
+    private static func code(of error: HTTPError) -> String {
+        switch error.status {
+        case 417: "expectation-failed"
+        case 431: "head-too-large"
+        case 505: "http-version"
+        default: Failure.Code.badRequest.rawValue
+        }
+    }
+
+    private static func status(of code: Failure.Code) -> Int {
+        switch code {
+        case .badRequest, .badPattern, .badCursor: 400
+        case .unauthorized, .unauthenticated: 401
+        case .permissionDenied: 403
+        case .unknownJob: 404
+        case .rateLimited: 429
+        case .conflict, .jobExists: 409
+        case .tooLarge: 413
+        case .notEnabled: 501
+        case .notReady, .overloaded, .unavailable, .stale, .notOwner, .clockSkew, .disconnected,
+            .cancelled:
+            503
+        case .timedOut: 504
+        default: 500
+        }
+    }
+
+    var responseHeaders: [HTTPHeader] { [.contentType(Self.contentType)] + headers }
+
+    /// Returns the JSON body of the response, terminated by a newline.
+    func document(requestID: String) -> [UInt8] {
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", "about:blank")
+            json.member("title", HTTPReasonPhrase.phrase(status))
+            json.member("status", status)
+            json.member("code", code)
+            json.member("detail", detail)
+            if let ingestResult {
+                ingestResult.write(to: &json)
+                json.member("unconfirmed", ingestResult.unconfirmed)
+            }
+            json.member("request_id", requestID)
+        }
+        return bytes
+    }
+}

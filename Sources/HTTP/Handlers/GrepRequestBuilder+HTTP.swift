@@ -1,0 +1,87 @@
+import GrepvineEngine
+import GrepvineJSON
+import GrepvineTransport
+
+extension GrepRequestBuilder {
+    /// Parses the query string of a GET, or the JSON object in a POST. The options that only
+    /// HTTP has are stored in `follow`.
+    init(_ call: HTTPCall, follow: inout GrepFollowOptions) throws(HTTPProblem) {
+        let members =
+            call.request.method == "POST" ? try Self.members(call.request, call.body) : nil
+        do throws(GrepOptionError) {
+            if let members {
+                var rest: [JSONValue.Member] = []
+                for member in members where try !follow.take(member) { rest.append(member) }
+                self = try GrepRequestBuilder(rest)
+            } else {
+                var rest: [HTTPParameter] = []
+                for item in call.parameters where try !follow.take(item) { rest.append(item) }
+                self = try GrepRequestBuilder(rest)
+            }
+        } catch {
+            throw .badRequest(error.message)
+        }
+    }
+
+    static func members(
+        _ request: HTTPRequest, _ body: [UInt8]
+    ) throws(HTTPProblem) -> [JSONValue.Member] {
+        guard (request.query ?? "").isEmpty else {
+            throw .badRequest(
+                "a POST request must pass its options in the body, not in the query string")
+        }
+        let type = request.header("content-type") ?? "application/json"
+        let mediaType = type.prefix { $0 != ";" && $0 != " " }.lowercased()
+        guard mediaType == "application/json" else {
+            throw HTTPProblem(
+                415, "unsupported-media-type",
+                "content type is \(mediaType.prefix(64)), it must be application/json")
+        }
+        do throws(JSONError) {
+            guard case .object(let members) = try JSONValue(decoding: body) else {
+                throw JSONError(reason: "expected an object", offset: 0)
+            }
+            return members
+        } catch {
+            throw .badRequest(error.description)
+        }
+    }
+
+    private static let pattern = "pattern"
+    private static let missingPattern = GrepOptionError("pattern is required")
+
+    init(_ members: [JSONValue.Member]) throws(GrepOptionError) {
+        guard let pattern = members.first(where: { $0.name == Self.pattern }) else {
+            throw Self.missingPattern
+        }
+        guard case .text(let text) = pattern.value else {
+            throw GrepOptionError("pattern must be a string, got \(pattern.value.kind)")
+        }
+        try self.init(pattern: Array(text.utf8))
+        for member in members where member.name != Self.pattern {
+            try set(try Self.option(member.name), member.value)
+        }
+        self = try validated()
+    }
+
+    private init(_ parameters: [HTTPParameter]) throws(GrepOptionError) {
+        let patterns = parameters.filter { $0.name == Array(Self.pattern.utf8) }
+        guard let pattern = patterns.first else { throw Self.missingPattern }
+        guard patterns.count == 1 else {
+            throw GrepOptionError("pattern is specified more than once")
+        }
+        try self.init(pattern: pattern.value)
+        for parameter in parameters where parameter != pattern {
+            let name = String(decoding: parameter.name.prefix(64), as: UTF8.self)
+            try set(try Self.option(name), parameter.value)
+        }
+        self = try validated()
+    }
+
+    private static func option(_ name: String) throws(GrepOptionError) -> GrepOption {
+        guard let option = GrepOption.named(name) else {
+            throw GrepOption.unknown(String(name.prefix(64)))
+        }
+        return option
+    }
+}

@@ -1,0 +1,225 @@
+import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineEngine
+import GrepvineJSON
+import GrepvineReplication
+import GrepvineServices
+import GrepvineTransport
+
+/// The handler of `POST /v1/ingest` (design decision 0080). It splits the body into batches, and
+/// reads no further while `maxBatchesInFlight` of them wait for their writes.
+struct HTTPIngestHandler: HTTPHandler {
+    static let maxParameterLength = 1024
+    private static let maxBatchesInFlight = 6
+    /// The age after which a body without a length is no longer held.
+    private static let maxStreamDelay = Duration.seconds(5)
+
+    /// A batch without documents that holds the request's parameters.
+    private var template: IngestBatch
+    private var splitter = DocumentSplitter(maxDocumentSize: 0)
+    /// The state of a request that has an `Idempotency-Key`.
+    private var idempotent: IdempotentIngest?
+    /// The bytes and documents of each batch in flight, by request number.
+    private var inFlight: [UInt64: (size: Int, count: Int)] = [:]
+    /// Whether the splitter has received the whole body.
+    private var isSplit = false
+    /// Whether the batches stay in the splitter until it is known that all of them fit. A repeat
+    /// gets new keys, so a request that is stored in part would leave copies.
+    private var isHolding = false
+    private var result = IngestResult()
+    private var failure: HTTPProblem?
+    private var reservedBytes = 0
+
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        template = try IngestBatch(parametersOf: call)
+        idempotent = try IdempotentIngest(call, template)
+        template.scope = call.caller.ingestScope
+        if case .generated = template.keys { isHolding = idempotent == nil }
+    }
+
+    var progress: IngestResult? {
+        var counts = result
+        for batch in inFlight.values { counts.unconfirmed += batch.count }
+        return counts
+    }
+
+    var wantsBody: Bool {
+        failure == nil && (isHolding || !splitter.hasBatch)
+            && inFlight.count < Self.maxBatchesInFlight
+    }
+
+    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        if let failure = node.admitIngestRequest() { throw HTTPProblem(failure) }
+        let settings = node.context.configuration.ingest
+        call.bodyLimit = settings.maxBodySize
+        if idempotent != nil { call.bodyLimit = min(call.bodyLimit, settings.maxIdempotentSize) }
+        let type = call.request.header("content-type")?.lowercased() ?? ""
+        let name = String(type.prefix { $0 != ";" && $0 != " " })
+        splitter = DocumentSplitter(
+            maxDocumentSize: node.context.limits.maxValueSize,
+            acceptsArrays: !["ndjson", "jsonl", "jsonlines"].contains { name.hasSuffix($0) })
+    }
+
+    mutating func receive(
+        body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        if idempotent?.append(body) == nil {
+            splitter.append(body)
+            try checkSpace(call, &node)
+            submitBatches(&call, &node)
+            // `resume` submits the first documents even if the client sends no more for a while.
+            // A yield restarts the client timeout, so a part of a document must not cause one.
+            if !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
+        }
+        try updateReservation(&call, &node)
+    }
+
+    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        guard idempotent?.claim(&call, &node) == nil else { return }
+        splitter.finish()
+        try checkSpace(call, &node)
+        (isSplit, isHolding) = (true, false)
+        try proceed(&call, &node, &output)
+    }
+
+    mutating func failBody(_ problem: HTTPProblem) throws(HTTPProblem) {
+        guard !inFlight.isEmpty else { throw problem }
+        failure = problem
+    }
+
+    mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        if !isHolding, inFlight.isEmpty, idempotent == nil { splitter.flush() }
+        try proceed(&call, &node, &output)
+    }
+
+    mutating func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        if inFlight.removeValue(forKey: number) != nil {
+            switch response {
+            case .ingested(let part):
+                result.add(part)
+                failure = failure ?? part.failure.map(HTTPProblem.retryLater)
+            case .failure(let reason): failure = failure ?? HTTPProblem.retryLater(reason)
+            default: throw HTTPProblem(unexpected: response)
+            }
+        } else if let outcome = try idempotent?.deliver(response, &call, &node) {
+            return respond(outcome.result, isRepeated: outcome.isRepeated, &call, &node, &output)
+        }
+        try proceed(&call, &node, &output)
+    }
+
+    /// Submits what is ready, and ends the request when no batch is left.
+    private mutating func proceed(
+        _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        guard idempotent?.isWriting != false else { return }
+        submitBatches(&call, &node)
+        if idempotent != nil { splitHeldBody(&call, &node) }
+        try updateReservation(&call, &node)
+        // A failure waits for the other batches, which could otherwise overtake the client's retry.
+        guard inFlight.isEmpty else { return }
+        if let failure { throw failure }
+        guard isSplit else { return }
+        if result.rejected > 0 { logRejections(call, &node) }
+        if result.stored == 0, result.rejected > 0 { throw .allRejected(result) }
+        guard idempotent?.complete(result, &call, &node) == nil else { return }
+        respond(result, isRepeated: false, &call, &node, &output)
+    }
+
+    /// Passes the body of an idempotent request to the splitter, a few blocks in each turn.
+    private mutating func splitHeldBody(_ call: inout HTTPCall, _ node: inout Node) {
+        for _ in 0..<8 {
+            guard wantsBody, !isSplit else { return }
+            if let block = idempotent?.nextBlock() {
+                splitter.append(block)
+            } else {
+                splitter.finish()
+                isSplit = true
+            }
+            submitBatches(&call, &node)
+        }
+        call.yield()
+    }
+
+    /// Refuses held documents that do not fit, and releases them if there is plenty of space.
+    private mutating func checkSpace(_ call: HTTPCall, _ node: inout Node) throws(HTTPProblem) {
+        guard isHolding else { return }
+        let (count, isStream) = (splitter.heldCount, call.request.framing == .chunked)
+        let size = splitter.heldBytes + count * template.prefix.count
+        do throws(Failure) {
+            isHolding = try node.mustHoldIngest(
+                size: size, count: count, reserved: reservedBytes, isStream: isStream)
+        } catch {
+            throw HTTPProblem.retryLater(error)
+        }
+        if isStream, node.now.instant - call.started > Self.maxStreamDelay { isHolding = false }
+    }
+
+    private mutating func submitBatches(_ call: inout HTTPCall, _ node: inout Node) {
+        while !isHolding, failure == nil, inFlight.count < Self.maxBatchesInFlight,
+            let next = splitter.nextBatch()
+        {
+            result.add(next.rejections)
+            node.context.metrics.ingest.rejectedDocuments += UInt64(next.rejections.rejected)
+            guard !next.documents.isEmpty else { continue }
+            var batch = template
+            batch.documents = next.documents
+            if case .generated = batch.keys {
+                batch.keys = .generated(stem: idempotent?.stem ?? node.nextKeyStem())
+            }
+            let number = call.submit(.ingest(batch), &node)
+            inFlight[number] = (next.documents.size, next.documents.count)
+        }
+    }
+
+    /// Counts the memory that the request holds towards the node's limit for request bodies.
+    private mutating func updateReservation(_ call: inout HTTPCall, _ node: inout Node)
+        throws(HTTPProblem)
+    {
+        var held = splitter.heldBytes + (idempotent?.heldBytes ?? 0)
+        for batch in inFlight.values { held += batch.size }
+        if held > reservedBytes {
+            try call.reserve(held - reservedBytes, &node)
+        } else {
+            call.release(reservedBytes - held, &node)
+        }
+        reservedBytes = held
+    }
+
+    private func logRejections(_ call: HTTPCall, _ node: inout Node) {
+        guard let first = result.errors.first else { return }
+        if result.errors.contains(where: { $0.code == IngestError.permissionDenied }) {
+            node.access.record(
+                .key(template.prefix), of: call.caller, in: "toplevel", &node.context)
+        }
+        node.context.warn(
+            "ingest-rejected",
+            [
+                "request_id": .text(call.id), "stored": .count(result.stored),
+                "rejected": .count(result.rejected), "line": .count(first.line),
+                "code": .text(first.code),
+            ])
+    }
+
+    private func respond(
+        _ result: IngestResult, isRepeated: Bool, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) {
+        if isRepeated { node.context.metrics.ingest.repeatedRequests += 1 }
+        let id = call.id
+        call.respond(200, &output) { json in
+            result.write(to: &json)
+            json.member("idempotent", isRepeated)
+            json.member("request_id", id)
+        }
+    }
+}

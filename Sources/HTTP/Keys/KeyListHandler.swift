@@ -1,0 +1,91 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineReplication
+import GrepvineServices
+import GrepvineTransport
+
+/// The handler of a listing, which responds with one page of a `KeyListing`.
+struct KeyListHandler: HTTPHandler {
+    private var listing: KeyListing
+    private let level: GrepQuery.Consistency?
+    /// The grep stream that is open, if any.
+    private var stream: UInt64?
+
+    static let limits = 1...10_000
+    static let defaultLimit = 1000
+
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        guard let limit = Int(call.text("limit") ?? "\(Self.defaultLimit)"),
+            Self.limits.contains(limit)
+        else { throw .badRequest("limit must be a number from 1 to \(Self.limits.upperBound)") }
+        do {
+            listing = try KeyListing(
+                prefix: call.parameter("prefix") ?? [],
+                delimiter: call.parameter("delimiter") ?? [], limit: limit,
+                cursor: call.text("cursor").flatMap { $0.isEmpty ? nil : $0 })
+        } catch {
+            throw HTTPProblem(error)
+        }
+        level = call.text("consistency").flatMap { GrepQuery.Consistency($0) }
+        guard level != nil || call.text("consistency") == nil else {
+            throw .badRequest("the consistency of a listing must be one or quorum")
+        }
+    }
+
+    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        listing.query.restriction = call.caller.grepRestriction
+        listing.query.consistency =
+            level ?? (node.configuration.readConsistency == .one ? .one : .quorum)
+        search(&call, &node, &output)
+    }
+
+    mutating func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        stream = nil
+        guard case .hits(let batch) = response else { throw HTTPProblem(unexpected: response) }
+        switch listing.add(batch, elapsed: node.now.instant - call.started) {
+        case .nextBatch:
+            stream = batch.stream
+            call.submit(.grepNext(stream: batch.stream), &node)
+        case .nextGrep: search(&call, &node, &output)
+        case .done:
+            guard listing.summary.isComplete else { throw Self.incomplete(listing.summary, &node) }
+            respond(&call, &node, &output)
+        }
+    }
+
+    func cancel(_ call: inout HTTPCall, _ node: inout Node) {
+        if let stream { call.submit(.grepCancel(stream: stream), &node) }
+    }
+
+    private mutating func search(
+        _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+    ) {
+        guard let grep = listing.nextGrep(cluster: node.topology?.clusterID) else {
+            return respond(&call, &node, &output)
+        }
+        call.submit(grep, &node)
+    }
+
+    private func respond(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
+        node.context.metrics.httpKeys[.listed] += 1
+        var headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
+        if listing.query.consistency == .one, node.topology?.replicas ?? 1 > 1 {
+            headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
+        }
+        let body = listing.page.document(isLast: !listing.hasMore)
+        call.respond(200, headers: headers, body: body, &output)
+    }
+
+    private static func incomplete(_ summary: GrepSummary, _ node: inout Node) -> HTTPProblem {
+        node.context.metrics.httpKeys[.incompleteListing] += 1
+        let text =
+            "\(summary.missingPartitions) of \(Partition.count) partitions could not be listed"
+            + " (\(summary.reasonNames.joined(separator: ", "))); repeat the request"
+        return HTTPProblem(Failure(.unavailable, text))
+    }
+}

@@ -1,0 +1,92 @@
+import GrepvineDistCore
+import GrepvineJSON
+
+/// One page of a listing, built from keys in ascending order. Keys that contain the delimiter after
+/// the prefix are replaced by their common prefix, as in Amazon S3.
+struct KeyListingPage {
+    /// The last entry that a listing has returned. It is the content of a cursor, which needs no
+    /// signature, because the caller's scope is applied to every page.
+    struct Position: Equatable {
+        let name: [UInt8]
+        let isCommonPrefix: Bool
+
+        init(_ name: [UInt8], isCommonPrefix: Bool) {
+            (self.name, self.isCommonPrefix) = (name, isCommonPrefix)
+        }
+
+        init?(cursor: String) {
+            guard let bytes = Base64URL.decoded(cursor), bytes.count > 1, bytes[0] <= 1,
+                bytes.count - 1 <= Key.maxLength
+            else { return nil }
+            self.init(Array(bytes.dropFirst()), isCommonPrefix: bytes[0] == 1)
+        }
+
+        var cursor: String { Base64URL.encoded([isCommonPrefix ? 1 : 0] + name) }
+
+        /// The position at which a grep continues after this entry; nil if no key can follow it.
+        var next: GrepPosition? {
+            guard isCommonPrefix else { return GrepPosition(key: Key(name)) }
+            guard let index = name.lastIndex(where: { $0 < 0xff }) else { return nil }
+            // A position within a document includes that document.
+            return GrepPosition(key: Key(name[..<index] + [name[index] + 1]), line: 1)
+        }
+    }
+
+    private let prefix: [UInt8]
+    let delimiter: [UInt8]
+    private(set) var position: Position?
+    /// The number of entries for which the page still has room.
+    private(set) var room: Int
+    /// Whether an entry was left out because the page is full.
+    private(set) var hasOverflowed = false
+    private(set) var keys: [(key: Key, version: Version)] = []
+    private(set) var commonPrefixes: [[UInt8]] = []
+    /// The bytes of entries after which the page ends.
+    private var remainingBytes: Int
+    private let entryOverhead: Int
+
+    init(
+        prefix: [UInt8], delimiter: [UInt8], limit: Int, after position: Position?, maxBytes: Int,
+        entryOverhead: Int
+    ) {
+        (remainingBytes, self.entryOverhead) = (maxBytes, entryOverhead)
+        (self.prefix, self.delimiter, room, self.position) = (prefix, delimiter, limit, position)
+    }
+
+    mutating func add(_ key: Key, _ version: Version) {
+        if let position, position.isCommonPrefix, key.bytes.starts(with: position.name) { return }
+        guard room > 0 else {
+            hasOverflowed = true
+            return
+        }
+        let rest = key.bytes.dropFirst(prefix.count)
+        let end = delimiter.isEmpty ? nil : rest.firstRange(of: delimiter)?.upperBound
+        let name = end.map { Array(key.bytes[..<$0]) } ?? key.bytes
+        if end == nil { keys.append((key, version)) } else { commonPrefixes.append(name) }
+        position = Position(name, isCommonPrefix: end != nil)
+        remainingBytes -= name.count + entryOverhead
+        room = remainingBytes > 0 ? room - 1 : 0
+    }
+
+    /// Returns the body of the response.
+    func document(isLast: Bool) -> [UInt8] {
+        var body: [UInt8] = []
+        JSONWriter.appendLine(to: &body) { json in
+            json.array("keys") { json in
+                for (key, version) in keys {
+                    json.object { json in
+                        json.member("key", orBase64: "key_bytes", key.bytes)
+                        json.member("version", version.description)
+                    }
+                }
+            }
+            json.array("prefixes") { json in
+                for name in commonPrefixes {
+                    json.object { $0.member("prefix", orBase64: "prefix_bytes", name) }
+                }
+            }
+            json.member("cursor", isLast ? nil : position?.cursor)
+        }
+        return body
+    }
+}

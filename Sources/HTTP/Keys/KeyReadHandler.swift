@@ -1,0 +1,108 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineReplication
+import GrepvineTransport
+
+/// The handler of GET and HEAD for one key.
+struct KeyReadHandler: HTTPHandler {
+    private let request: KeyRequest
+    private var lines: LineRange?
+    private var level = Consistency.quorum
+
+    static let linesHeader = "grepvine-lines"
+
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        request = try KeyRequest(call)
+        guard let text = call.text("lines") else { return }
+        guard let range = LineRange(text) else {
+            throw .badRequest("lines must be a range such as 10-20, 10- or 10; the first line is 1")
+        }
+        lines = range
+    }
+
+    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]), &node)
+    }
+
+    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        let key = request.key
+        level = request.session.level(
+            forReading: key, requested: request.level ?? node.configuration.readConsistency)
+        call.submit(.get(key, level, atLeast: request.session.version(of: key)), &node)
+    }
+
+    func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        guard case .entry(let entry) = response else { throw HTTPProblem(unexpected: response) }
+        // A cache may keep the response, but must validate it before each use.
+        var headers = [HTTPHeader("cache-control", "private, no-cache")]
+        let isWeakRead = (level == .one || level == .localQuorum) && request.owners(node).count > 1
+        if entry?.mayBeStale ?? isWeakRead {
+            headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
+        }
+        guard let entry else { throw request.notFound(headers + request.finish(.miss, &node)) }
+        guard !entry.contentType.isCollection else {
+            throw HTTPProblem(
+                409, "wrong-type",
+                "the key holds a \(entry.contentType.redisName); read it over the Redis protocol")
+        }
+        headers.append(.entityTag(entry.version))
+        if let expiry = entry.expiry { headers.append(.timeToLive(expiry - node.now.wall)) }
+        let required = VersionPrecondition(required: request.precondition.required)
+        guard required.holds(for: entry.version, hasValue: true) else {
+            throw request.preconditionFailed(
+                "the key has the version \(entry.version), which If-Match does not list",
+                headers + request.finish(.preconditionFailed, &node))
+        }
+        guard request.precondition.holds(for: entry.version, hasValue: true) else {
+            return call.respond(
+                304, headers: headers + request.finish(.notModified, &node), &output)
+        }
+        try send(entry, headers + request.finish(.hit, &node), &call, &output)
+    }
+
+    /// Responds with the requested lines of the value, or with the requested bytes of those.
+    private func send(
+        _ entry: Entry, _ headers: [HTTPHeader], _ call: inout HTTPCall, _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        var (headers, body, type) = (headers, entry.value[...], entry.contentType)
+        if let (total, found) = lines?.locate(in: entry.value) {
+            let numbers = found.map { "\($0.numbers.lowerBound)-\($0.numbers.upperBound)" } ?? "*"
+            headers.append(HTTPHeader(Self.linesHeader, "\(numbers)/\(total)"))
+            guard let found else { throw Self.outOfRange("\(total) lines", headers) }
+            body = body[found.offsets]
+            // Some lines of a JSON document are not JSON.
+            if type == .json { type = .text }
+        }
+        var status = 200
+        if let range = byteRange(of: call.request, entry.version) {
+            let offsets = range.offsets(in: body.count)
+            let numbers = offsets.map { "\($0.lowerBound)-\($0.upperBound - 1)" } ?? "*"
+            headers.append(HTTPHeader("content-range", "bytes \(numbers)/\(body.count)"))
+            guard let offsets else { throw Self.outOfRange("\(body.count) bytes", headers) }
+            (status, body) = (206, body.dropFirst(offsets.lowerBound).prefix(offsets.count))
+        }
+        headers += [.contentType(type.mediaType), HTTPHeader("accept-ranges", "bytes")]
+        body.withUnsafeBytes { call.respond(status, headers: headers, body: $0, &output) }
+    }
+
+    /// Returns the range to serve; nil for HEAD, and if `If-Range` names another version.
+    private func byteRange(of request: HTTPRequest, _ version: Version) -> ByteRange? {
+        let tag = EntityTags.tag(of: version)
+        guard !request.isHead, request.header("if-range") ?? tag == tag else { return nil }
+        return request.header("range").flatMap(ByteRange.init)
+    }
+
+    private static func outOfRange(_ size: String, _ headers: [HTTPHeader]) -> HTTPProblem {
+        HTTPProblem(
+            416, "range-not-satisfiable", "the range selects nothing of the value's \(size)",
+            headers: headers)
+    }
+}

@@ -1,0 +1,77 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineReplication
+import GrepvineTransport
+
+/// The parts that all requests for one key have in common.
+struct KeyRequest {
+    let key: Key
+    /// The requested consistency level; nil for the node's default.
+    let level: Consistency?
+    let precondition: VersionPrecondition
+    var session: SessionToken
+
+    static let sessionHeader = "grepvine-session"
+    static let ttlHeader = "grepvine-ttl"
+    static let missingHeader = "grepvine-replicas-missing"
+    static let staleHeader = "grepvine-may-be-stale"
+
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        key = Key(call.pathArgument)
+        level = try call.consistency()
+        precondition = VersionPrecondition(
+            required: try Self.selection("if-match", acceptsWeak: false, call),
+            excluded: try Self.selection("if-none-match", acceptsWeak: true, call))
+        let token = call.request.header(Self.sessionHeader) ?? ""
+        guard let session = token.isEmpty ? SessionToken() : SessionToken(token) else {
+            throw .badRequest("the Grepvine-Session header is not a session token")
+        }
+        self.session = session
+    }
+
+    /// Returns the owners of the key in the node's topology.
+    func owners(_ node: borrowing Node) -> [NodeID] {
+        node.topology?.establishedOwners(of: Partition(of: key)) ?? []
+    }
+
+    /// Counts the outcome. Returns the header that reports unreachable replicas, if there are any.
+    func finish(_ outcome: HTTPKeyMetrics.Outcome, _ node: inout Node) -> [HTTPHeader] {
+        node.context.metrics.httpKeys[outcome] += 1
+        let missing = owners(node).count { !node.context.isReachable($0) }
+        guard missing > 0 else { return [] }
+        node.context.metrics.httpKeys.degradedReplies += 1
+        return [HTTPHeader(Self.missingHeader, "\(missing)")]
+    }
+
+    func notFound(_ headers: [HTTPHeader]) -> HTTPProblem {
+        var problem = HTTPProblem.notFound("the key does not exist")
+        problem.headers = headers
+        return problem
+    }
+
+    func preconditionFailed(_ detail: String, _ headers: [HTTPHeader]) -> HTTPProblem {
+        HTTPProblem(412, "precondition-failed", detail, headers: headers)
+    }
+
+    private static func selection(_ name: String, acceptsWeak: Bool, _ call: HTTPCall)
+        throws(HTTPProblem) -> VersionPrecondition.Selection?
+    {
+        let values = call.request.headers.filter { $0.name == name }.map(\.value)
+        guard !values.isEmpty else { return nil }
+        guard
+            let tags = EntityTags.selection(values.joined(separator: ","), acceptsWeak: acceptsWeak)
+        else { throw .badRequest("\(name) must be * or a list of entity tags in double quotes") }
+        return tags
+    }
+}
+
+extension HTTPHeader {
+    static func entityTag(_ version: Version) -> HTTPHeader {
+        HTTPHeader("etag", EntityTags.tag(of: version))
+    }
+
+    /// The remaining lifetime of a value, in a form that a PUT accepts.
+    static func timeToLive(_ time: Duration) -> HTTPHeader {
+        HTTPHeader(KeyRequest.ttlHeader, "\(max(1, time.wholeMilliseconds))ms")
+    }
+}

@@ -1,0 +1,163 @@
+import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineEngine
+import GrepvineReplication
+import GrepvineTransport
+
+/// The handler of PUT and DELETE for one key. A request with a precondition becomes an atomic
+/// command (rule C1), and any other an ordinary write.
+struct KeyWriteHandler: HTTPHandler {
+    private var request: KeyRequest
+    private let isDelete: Bool
+    private var requestedExpiration: Expiration?
+    private var requestedType: ContentType?
+    private var expiration = Expiration.never
+    /// Whether an edit is reading the old value, whose type decides how the new one is checked.
+    private var isReading = false
+
+    private var isConditional: Bool { !request.precondition.isEmpty }
+    /// Whether the request changes an existing value, whose type and expiry then stay by default.
+    private var isEdit: Bool { request.precondition.required != nil }
+
+    init(_ call: HTTPCall) throws(HTTPProblem) {
+        request = try KeyRequest(call)
+        isDelete = call.request.method == "DELETE"
+    }
+
+    mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        // The outcome of a precondition reveals the version.
+        let access: KeyAccess = isConditional ? .readWrite : .write
+        try call.authorize(
+            Operation(isDelete ? .delete : .set, keys: [(request.key.bytes, access)]), &node)
+        if isConditional, request.level == .all {
+            throw .badRequest("a conditional write is decided by a quorum, so it cannot use ALL")
+        }
+        guard !isDelete else { return }
+        guard call.request.header("content-range") == nil else {
+            throw .badRequest("a PUT replaces the whole value, so it cannot have a Content-Range")
+        }
+        call.bodyLimit = node.context.limits.maxValueSize
+        let header = try Self.expiration(call.request.header(KeyRequest.ttlHeader))
+        requestedExpiration = try Self.expiration(call.text("ttl")) ?? header
+        requestedType = call.request.header("content-type").flatMap(ContentType.init(mediaType:))
+    }
+
+    mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+        throws(HTTPProblem)
+    {
+        let (key, level) = (request.key, request.level)
+        guard !isDelete else {
+            call.submit(
+                isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), &node)
+            return
+        }
+        guard isEdit, requestedType == nil else { return try write(over: nil, &call, &node) }
+        isReading = true
+        call.submit(.get(key, .quorum), &node)
+    }
+
+    private mutating func write(over old: Entry?, _ call: inout HTTPCall, _ node: inout Node)
+        throws(HTTPProblem)
+    {
+        // The node may have joined the cluster, and received its rules, since the request began.
+        let (key, rules) = (request.key, node.context.prefixRules)
+        let plan = DocumentPlan(
+            type: requestedType, expiration: requestedExpiration,
+            inheritedType: old?.contentType ?? .bytes, isEdit: isEdit,
+            rule: (rules.ttl(for: key), rules.schema(for: key)))
+        var value = call.body
+        do throws(SchemaViolation) {
+            value = try plan.check(value) ?? value
+        } catch {
+            node.context.metrics.httpKeys[.invalidDocument] += 1
+            throw HTTPProblem(422, error.code, error.reason + "; nothing was written")
+        }
+        if let failure = node.context.sizeFailure(ofValue: value.count) {
+            throw HTTPProblem(failure)
+        }
+        expiration = plan.expiration
+        call.submit(
+            isConditional
+                ? conditional(AtomicCommand(setting: value, plan.type, expiration))
+                : .set(key, value: value, plan.type, expiration, request.level), &node)
+    }
+
+    mutating func deliver(
+        _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
+        _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
+        if isReading {
+            isReading = false
+            guard case .entry(let old) = response else {
+                throw HTTPProblem(Failure(unexpected: response).with(.notApplied))
+            }
+            guard request.precondition.holds(for: old?.version, hasValue: old != nil) else {
+                throw unmetPrecondition(&node)
+            }
+            return try write(over: old, &call, &node)
+        }
+        let (version, existed) = try result(of: response, &node)
+        request.session.record(version, of: request.key)
+        var headers = [HTTPHeader(KeyRequest.sessionHeader, request.session.text)]
+        guard !isDelete else {
+            headers += request.finish(existed ? .deleted : .miss, &node)
+            guard existed else { throw request.notFound(headers) }
+            return call.respond(204, headers: headers, &output)
+        }
+        headers += [.entityTag(version)] + request.finish(.written, &node)
+        if case .after(let time) = expiration { headers.append(.timeToLive(time)) }
+        call.respond(existed ? 204 : 201, headers: headers, &output)
+    }
+
+    /// Returns the version that was written, and whether the key may have had a value before.
+    private func result(of response: Response, _ node: inout Node) throws(HTTPProblem)
+        -> (version: Version, existed: Bool)
+    {
+        switch response {
+        case .written(let receipt): return (receipt.version, receipt.existed)
+        case .atomic(.null, _): throw unmetPrecondition(&node)
+        case .atomic(.array(let replies), let version):
+            if case .error(let text)? = replies.last { throw .badRequest(text) }
+            return (version, replies.first == .integer(1))
+        default: throw HTTPProblem(unexpected: response)
+        }
+    }
+
+    private func unmetPrecondition(_ node: inout Node) -> HTTPProblem {
+        request.preconditionFailed(
+            "the key does not meet the precondition; nothing was written",
+            request.finish(.preconditionFailed, &node))
+    }
+
+    /// Returns the request that runs `command` if the precondition holds. Its first reply says
+    /// whether the key had a value.
+    private func conditional(_ command: AtomicCommand) -> Request {
+        let commands = [AtomicCommand("exists"), command]
+        return .atomic(
+            request.key, AtomicCommand(batching: commands, if: .meets(request.precondition)))
+    }
+
+    private static func expiration(_ text: String?) throws(HTTPProblem) -> Expiration? {
+        guard let text else { return nil }
+        if text == "keep" { return .keep }
+        guard let lifetime = PrefixRule.Lifetime(text) else {
+            throw .badRequest(
+                "the lifetime must be never, keep, or a duration with a unit, such as 90s or 7d,"
+                    + " from 1ms to 100 years")
+        }
+        return lifetime.expiration
+    }
+}
+
+extension AtomicCommand {
+    /// Creates the SET command for a value. A type that SET cannot name is that of the old value.
+    init(setting value: [UInt8], _ type: ContentType, _ expiration: Expiration) {
+        let isNamed = [ContentType.bytes, .text, .json].contains(type)
+        var options: [String] = isNamed ? ["CONTENTTYPE", "\(type.rawValue)"] : ["KEEPTYPE"]
+        if expiration == .keep { options.append("KEEPTTL") }
+        if case .after(let time) = expiration { options += ["PX", "\(time.wholeMilliseconds)"] }
+        self.init([Array("set".utf8), value] + options.map { Array($0.utf8) })
+    }
+}

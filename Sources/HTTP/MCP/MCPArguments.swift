@@ -1,0 +1,133 @@
+import GrepvineDistCore
+import GrepvineJSON
+
+/// The declaration of one argument of a tool. Its schema and its validation both derive from it.
+struct MCPParameter: Sendable {
+    enum Kind: Sendable {
+        case text
+        case flag
+        case integer(ClosedRange<Int>)
+        case choice([String])
+    }
+
+    let name: String
+    let kind: Kind
+    let description: String
+    let isRequired: Bool
+
+    /// Declares a string argument.
+    init(_ name: String, isRequired: Bool = false, _ description: String) {
+        (self.name, kind, self.description, self.isRequired) = (
+            name, .text, description, isRequired
+        )
+    }
+
+    /// Declares an optional argument of another kind.
+    init(_ name: String, _ kind: Kind, _ description: String) {
+        (self.name, self.kind, self.description, isRequired) = (name, kind, description, false)
+    }
+
+    static let key = MCPParameter("key", isRequired: true, "The key of the document.")
+    static let prefix = MCPParameter(
+        "prefix", "Only keys that begin with this text. End a folder with /. Default: all keys.")
+    static let cursor = MCPParameter(
+        "cursor", "The cursor of the previous result. Repeat the other arguments unchanged.")
+
+    /// An optional argument allows null, because strict agent libraries send every argument.
+    var schema: OpenAPISchema {
+        let type: OpenAPISchema =
+            switch kind {
+            case .text: .string
+            case .flag: .boolean
+            case .integer(let range): .integer(in: range)
+            case .choice(let values): .enumeration(values)
+            }
+        return (isRequired ? type : type.orNull).described(description)
+    }
+
+    fileprivate func check(_ value: JSONValue) throws(Failure) {
+        let expected: String
+        switch kind {
+        case .text:
+            if value.string != nil { return }
+            expected = "a string"
+        case .flag:
+            if case .bool = value { return }
+            expected = "true or false"
+        case .integer(let range):
+            if case .number(let number) = value, Int(exactly: number).map(range.contains) == true {
+                return
+            }
+            expected = "an integer from \(range.lowerBound) to \(range.upperBound)"
+        case .choice(let values):
+            if values.contains(where: { $0 == value.string }) { return }
+            expected = "one of " + values.joined(separator: ", ")
+        }
+        throw .badArgument("\(name) must be \(expected)")
+    }
+}
+
+/// The validated arguments of a call. A null argument counts as absent.
+struct MCPArguments {
+    let values: JSONValue
+
+    init(_ values: JSONValue, _ parameters: [MCPParameter]) throws(Failure) {
+        guard case .object(let members) = values else {
+            throw .badArgument("the arguments must be an object, got \(values.kind)")
+        }
+        for member in members {
+            guard let parameter = parameters.first(where: { $0.name == member.name }) else {
+                let names = parameters.map(\.name).joined(separator: ", ")
+                throw .badArgument(
+                    "unknown argument '\(member.name.excerpt)'; valid arguments are \(names)")
+            }
+            if member.value != .null { try parameter.check(member.value) }
+        }
+        if let missing = parameters.first(where: { $0.isRequired && values[$0.name] == nil }) {
+            throw .badArgument("\(missing.name) is required")
+        }
+        self.values = values
+    }
+
+    func text(_ name: String) -> String? { values[name]?.string }
+
+    func bytes(_ name: String) -> [UInt8] { Array((text(name) ?? "").utf8) }
+
+    func flag(_ name: String) -> Bool { values[name] == .bool(true) }
+
+    func integer(_ name: String) -> Int? {
+        if case .number(let number)? = values[name] { Int(exactly: number) } else { nil }
+    }
+
+    /// The argument `cursor`; nil if it is absent or empty.
+    var cursor: String? { text("cursor").flatMap { $0.isEmpty ? nil : $0 } }
+
+    /// Returns a key or a part of one, decoded as `MCPKeyText`; empty if the argument is absent.
+    func keyBytes(_ name: String) throws(Failure) -> [UInt8] {
+        guard let bytes = MCPKeyText.decoded(text(name) ?? "") else {
+            throw .badArgument("\(name) begins with \(MCPKeyText.marker), but is not valid Base64")
+        }
+        guard bytes.count <= Key.maxLength else {
+            throw .badArgument("\(name) is \(bytes.count) bytes, the limit is \(Key.maxLength)")
+        }
+        return bytes
+    }
+
+    func key() throws(Failure) -> Key {
+        let bytes = try keyBytes("key")
+        if let reason = Key.validationError(bytes) { throw .badArgument(reason) }
+        return Key(bytes)
+    }
+
+    func version() throws(Failure) -> Version? {
+        guard let text = text("version") else { return nil }
+        guard let version = Version(text) else {
+            throw .badArgument("version must be the version in an earlier result")
+        }
+        return version
+    }
+}
+
+extension OpenAPISchema {
+    func described(_ text: String) -> OpenAPISchema { with("description", .text(text)) }
+}

@@ -1,0 +1,89 @@
+import GrepvineDistCore
+import GrepvineJSON
+
+/// The deletion of one key, optionally at a version.
+struct MCPKeyDelete: MCPToolRun {
+    private let key: Key
+    private let version: Version?
+
+    init(_ arguments: MCPArguments) throws(Failure) {
+        (key, version) = (try arguments.key(), try arguments.version())
+    }
+
+    func start() -> MCPToolStep {
+        guard let version else { return .send(.delete(key, .quorum)) }
+        let precondition = VersionPrecondition(required: .versions([version]))
+        let command = AtomicCommand(batching: [AtomicCommand("del")], if: .meets(precondition))
+        return .send(.atomic(key, command))
+    }
+
+    func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+        switch WriteOutcome(response) {
+        case .applied(_, let existed): .finish(MCPResult(deleted: existed ? 1 : 0, MCPCoverage()))
+        case .unmet: throw MCPWrite.changed.with(.notApplied)
+        case .failed(let failure): throw failure
+        }
+    }
+}
+
+/// The deletion of the first keys with a prefix. It lists them, and then deletes one at a time. It
+/// needs no cursor, because the next listing begins with the keys that are left.
+struct MCPPrefixDelete: MCPToolRun {
+    private var list: MCPList
+    /// The index of the key that is being deleted; nil during the listing.
+    private var next: Int?
+    private var deleted = 0
+
+    static let maxKeys = 1000
+    private static let maxDuration = Duration.seconds(10)
+
+    init(_ arguments: MCPArguments) throws(Failure) {
+        let prefix = try arguments.keyBytes("prefix")
+        guard !prefix.isEmpty else { throw .badArgument("prefix must not be empty") }
+        guard arguments.text("version") == nil else {
+            throw .badArgument("version applies to a key, not to a prefix")
+        }
+        list = MCPList(try KeyListing(prefix: prefix, limit: Self.maxKeys))
+    }
+
+    mutating func start() -> MCPToolStep { list.start() }
+
+    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+        guard let index = next else {
+            let step: MCPToolStep
+            do { step = try list.receive(response, elapsed: elapsed) } catch {
+                throw error.with(.notApplied)
+            }
+            guard case .finish = step else { return step }
+            return proceed(at: 0, mayContinue: true)
+        }
+        switch WriteOutcome(response) {
+        case .applied(_, let existed): deleted += existed ? 1 : 0
+        case .unmet: throw Failure(unexpected: response)
+        case .failed(let failure):
+            let key = MCPKeyText.excerpt(list.listing.page.keys[index].key)
+            throw Failure(
+                failure.code,
+                cause: "\(deleted) keys were deleted, then \(key) failed: \(failure.cause)",
+                outcome: deleted == 0 ? failure.outcome : .partial)
+        }
+        return proceed(at: index + 1, mayContinue: elapsed < Self.maxDuration)
+    }
+
+    private mutating func proceed(at index: Int, mayContinue: Bool) -> MCPToolStep {
+        let keys = list.listing.page.keys
+        next = index
+        if index < keys.count, mayContinue { return .send(.delete(keys[index].key, .quorum)) }
+        let hasMore = index < keys.count || list.listing.hasMore
+        let coverage = MCPCoverage(list.listing.summary, hasMore: hasMore, cursor: nil)
+        return .finish(MCPResult(deleted: deleted, coverage))
+    }
+}
+
+extension MCPResult {
+    fileprivate init(deleted: Int, _ coverage: MCPCoverage) {
+        self.init(coverage, lines: ["Deleted \(deleted) \(deleted == 1 ? "key" : "keys")."]) {
+            $0.member("deleted", deleted)
+        }
+    }
+}

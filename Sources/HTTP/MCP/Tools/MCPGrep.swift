@@ -1,0 +1,162 @@
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineJSON
+import GrepvineQueries
+
+extension MCPTool {
+    static let grep = MCPTool(
+        name: "grep", title: "Search documents",
+        description: "Searches all documents for lines that match a regular expression, in the"
+            + " syntax of ripgrep, and returns them in key order. A complete result reflects every"
+            + " write that was acknowledged before the call. Lines are cut to"
+            + " \(MCPExcerpt.maxBytes) bytes around the first match; use read for the rest.",
+        isReadOnly: true,
+        parameters: [
+            MCPParameter("pattern", isRequired: true, "The pattern; it cannot span lines."),
+            .prefix,
+            MCPParameter("glob", "A Redis KEYS pattern for the whole key: *.md. ! excludes."),
+            MCPParameter("json_path", "Only JSON documents that satisfy this, such as $.n > 5."),
+            MCPParameter("literal", .flag, "Take the pattern as plain text."),
+            MCPParameter("ignore_case", .flag, "Match regardless of case."),
+            MCPParameter("context", .integer(0...10), "Lines to show before and after a match."),
+            MCPParameter(
+                "output", .choice(["lines", "keys", "counts"]),
+                "Return the matching lines (the default), only the keys, or the number of"
+                    + " matching lines in each document."),
+            MCPParameter(
+                "limit", .integer(1...1000),
+                "The maximum number of matching lines, or else of documents. Default: 100."),
+            .cursor,
+        ],
+        output: .covered(["documents": .array(of: grepDocument)]),
+        makeRun: { arguments throws(Failure) in try MCPGrep(arguments) })
+
+    /// The schema of a hit. It names the members only in its description, because the official
+    /// Python client takes longer to validate them than the cluster takes to search.
+    private static let grepDocument = OpenAPISchema.any.with("type", .text("object")).described(
+        "A document: key and version. The output counts adds count. The output lines adds lines,"
+            + " a list of objects with line (the number), text, match (false for context) and"
+            + " truncated.")
+}
+
+/// One page of a grep at QUORUM. If the hits exceed the size of a result, the grep is cancelled and
+/// the cursor is made here, for which the cluster's ID is needed.
+struct MCPGrep: MCPToolRun {
+    private struct Document {
+        let key: String
+        let version: Version
+        let count: Int
+        let lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)]
+
+        init(_ hit: GrepHit) {
+            (key, version) = (MCPKeyText.encoded(hit.key.bytes), hit.version)
+            count = hit.matchingLines
+            lines = hit.lines.map { line in
+                let focus = line.matches.first?.lowerBound ?? 0
+                return (line.number, line.isMatch, MCPExcerpt(line.bytes, around: focus))
+            }
+        }
+    }
+
+    private var query: GrepQuery
+    private var documents: [Document] = []
+    private var room = MCPResult.maxBytes
+    /// The position after the last line or document of the page.
+    private var position: GrepPosition?
+    private var isFull = false
+    private var summary = GrepSummary()
+
+    /// The arguments that are options of every grep, with their names in `GrepOption.table`.
+    private static let options = [
+        "glob": "glob", "jsonpath": "json_path", "fixed": "literal", "ignorecase": "ignore_case",
+        "context": "context", "limit": "limit",
+    ]
+
+    init(_ arguments: MCPArguments) throws(Failure) {
+        do throws(GrepOptionError) {
+            var builder = try GrepRequestBuilder(pattern: arguments.bytes("pattern"))
+            for option in GrepOption.table {
+                guard let value = Self.options[option.name].flatMap({ arguments.values[$0] })
+                else { continue }
+                try builder.set(option, value)
+            }
+            query = builder.query
+        } catch {
+            throw .badArgument(error.message)
+        }
+        // Agents send an empty string for an argument that they do not need.
+        query.filter.globs.removeAll { $0.isEmpty }
+        query.keyPrefix = try arguments.keyBytes("prefix")
+        if arguments.text("output") == "keys" { query.output = .keys }
+        if arguments.text("output") == "counts" { query.output = .lineCounts }
+        (query.limit, query.cursor) = (query.limit ?? 100, arguments.cursor)
+        (query.consistency, query.maxReplyBytes) = (.quorum, 4 << 20)
+    }
+
+    func start() -> MCPToolStep { .send(.grep(query)) }
+
+    mutating func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+        if case .topology(let topology) = response, let position {
+            return finish(GrepCursor.text(at: position, of: query, cluster: topology.clusterID))
+        }
+        guard case .hits(let batch) = response else { throw Failure(unexpected: response) }
+        for index in batch.hits.indices where !isFull { add(batch.hits[index]) }
+        guard let last = batch.summary else {
+            let stream = batch.stream
+            return .send(isFull ? .grepCancel(stream: stream) : .grepNext(stream: stream))
+        }
+        summary = last
+        return isFull ? .send(.topology) : finish(last.cursor)
+    }
+
+    /// Adds a hit if it fits. Of the first hit, at least one matching line is always added.
+    private mutating func add(_ hit: GrepHit) {
+        var (hit, lastLine, matches) = (hit, 0, 0)
+        room -= hit.key.bytes.count + 2 * MCPResult.itemOverhead
+        for line in hit.lines where room >= 0 {
+            room -= min(line.bytes.count, MCPExcerpt.maxBytes) + MCPResult.itemOverhead
+            if line.isMatch, room >= 0 { matches += 1 }
+        }
+        if room < 0, !documents.isEmpty {
+            isFull = true
+            return
+        }
+        if room < 0, !hit.lines.isEmpty {
+            isFull = true
+            lastLine = hit.keepFirst(max(1, matches), after: query.contextAfter)
+        }
+        documents.append(Document(hit))
+        position = GrepPosition(key: hit.key, line: lastLine)
+    }
+
+    private func finish(_ cursor: String?) -> MCPToolStep {
+        let coverage = MCPCoverage(summary, hasMore: cursor != nil, cursor: cursor)
+        let lines = documents.isEmpty ? ["No matches."] : documents.flatMap(text)
+        return .finish(
+            MCPResult(coverage, lines: lines) { $0.objects("documents", of: documents, write) })
+    }
+
+    /// Returns the lines of a document in the form of ripgrep with headings.
+    private func text(of document: Document) -> [String] {
+        switch query.output {
+        case .lines:
+            ["", "\(document.key) (version \(document.version))"]
+                + document.lines.map { "\($0.number)\($0.isMatch ? ":" : "-")\($0.excerpt.text)" }
+        case .lineCounts: ["\(document.key):\(document.count)"]
+        default: [document.key]
+        }
+    }
+
+    private func write(_ json: inout JSONWriter, _ document: Document) {
+        json.member("key", document.key)
+        json.member("version", document.version.description)
+        if query.output == .lineCounts { json.member("count", document.count) }
+        guard query.output == .lines else { return }
+        json.objects("lines", of: document.lines) { json, line in
+            json.member("line", line.number)
+            json.member("text", line.excerpt.text)
+            json.member("match", line.isMatch)
+            json.member("truncated", line.excerpt.isTruncated)
+        }
+    }
+}

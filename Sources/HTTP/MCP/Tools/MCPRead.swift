@@ -1,0 +1,134 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineJSON
+
+extension MCPTool {
+    static let read = MCPTool(
+        name: "read", title: "Read a document",
+        description: "Returns a document, or a range of its lines, and its version. Lines are"
+            + " numbered from 1, as by grep. In the text, each line follows its number and a"
+            + " colon, which are not part of the document. Content that is not UTF-8 is returned"
+            + " in Base64.",
+        isReadOnly: true,
+        parameters: [
+            .key, MCPParameter("first_line", .integer(lineNumbers), "Default: 1."),
+            MCPParameter("last_line", .integer(lineNumbers), "Default: the last line."), .cursor,
+        ],
+        output: .covered([
+            "key": .string, "version": .string, "content": .string,
+            "content_type": .enumeration(["text", "json", "bytes"]),
+            "encoding": .enumeration(["text", "base64"]), "expires_at": .string.orNull,
+            "first_line": .integer, "last_line": .integer, "total_lines": .integer,
+        ]), makeRun: { arguments throws(Failure) in try MCPRead(arguments) })
+
+    private static let lineNumbers = 1...Int(Int32.max)
+}
+
+/// A read at QUORUM of a range of lines. The cursor is a version and a byte offset, so it also
+/// continues within a line that exceeds the size of a result.
+struct MCPRead: MCPToolRun {
+    private let key: Key
+    private let lines: ClosedRange<Int>
+    private var cursor: (version: Version, offset: Int)?
+
+    private static let maxLines = 2000
+
+    init(_ arguments: MCPArguments) throws(Failure) {
+        key = try arguments.key()
+        let first = arguments.integer("first_line") ?? 1
+        let last = arguments.integer("last_line") ?? .max
+        guard first <= last else { throw .badArgument("last_line is before first_line") }
+        lines = first...last
+        guard let parts = arguments.cursor?.split(separator: "+") else { return }
+        guard parts.count == 2, let version = Version(parts[0]), let offset = Int(parts[1]) else {
+            throw Self.badCursor
+        }
+        cursor = (version, offset)
+    }
+
+    func start() -> MCPToolStep { .send(.get(key, .quorum)) }
+
+    func receive(_ response: Response, elapsed: Duration) throws(Failure) -> MCPToolStep {
+        let entry = try Entry(document: response, of: key)
+        guard cursor?.version ?? entry.version == entry.version else {
+            throw .preconditionFailed("the document has changed; read it again without the cursor")
+        }
+        let (total, found) = LineRange(lines).locate(in: entry.value)
+        guard var range = found?.offsets ?? (lines.lowerBound == 1 ? 0..<0 : nil) else {
+            throw .badArgument("first_line is \(lines.lowerBound), the document has \(total) lines")
+        }
+        var first = lines.lowerBound
+        if let cursor {
+            guard range.contains(cursor.offset) else { throw Self.badCursor }
+            first += entry.value[range.lowerBound..<cursor.offset].count { $0 == 10 }
+            range = cursor.offset..<range.upperBound
+        }
+        let end = Self.pageEnd(in: entry.value, range)
+        let next = end < range.upperBound ? "\(entry.version)+\(end)" : nil
+        return .finish(
+            result(
+                entry, Array(entry.value[range.lowerBound..<end]), from: first, of: total,
+                MCPCoverage(hasMore: next != nil, cursor: next)))
+    }
+
+    /// Returns the end of the last line in `range` that fits, or else of a part of the first line.
+    private static func pageEnd(in value: [UInt8], _ range: Range<Int>) -> Int {
+        let window = range.prefix(MCPResult.maxBytes)
+        let ends = window.filter { value[$0] == 10 }.prefix(maxLines)
+        if window == range, ends.count < maxLines { return range.upperBound }
+        return ends.last.map { $0 + 1 } ?? value.characterStart(at: window.upperBound)
+    }
+
+    private func result(
+        _ entry: Entry, _ page: [UInt8], from first: Int, of total: Int, _ coverage: MCPCoverage
+    ) -> MCPResult {
+        var lines = page.split(separator: 10, omittingEmptySubsequences: false)
+        if lines.last?.isEmpty == true { lines.removeLast() }
+        let (last, name) = (first + lines.count - 1, MCPKeyText.encoded(key.bytes))
+        let text = String(validating: page, as: UTF8.self)
+        let heading =
+            "\(name) (version \(entry.version), \(entry.contentType.documentType)"
+            + (entry.expiry.map { ", expires at \($0.rfc3339)" } ?? "") + "), "
+            + (total == 0 ? "empty" : "lines \(first)-\(last) of \(total)")
+        let body =
+            text == nil
+            ? ["Not UTF-8; in Base64:", page.base64]
+            : zip(first..., lines).map { "\($0):" + String(decoding: $1, as: UTF8.self) }
+        return MCPResult(coverage, lines: [heading] + body) { json in
+            json.member("key", name)
+            json.member("version", entry.version.description)
+            json.member("content_type", entry.contentType.documentType)
+            json.member("expires_at", entry.expiry?.rfc3339)
+            json.member("first_line", first)
+            json.member("last_line", last)
+            json.member("total_lines", total)
+            json.member("encoding", text == nil ? "base64" : "text")
+            json.member("content", text ?? page.base64)
+        }
+    }
+
+    private static let badCursor = Failure(
+        .badCursor, "the cursor is corrupt or belongs to a read of other lines")
+}
+
+extension Entry {
+    /// Returns the document in the response to a get. Throws if there is none, or a collection.
+    init(document response: Response, of key: Key) throws(Failure) {
+        guard case .entry(let found) = response else { throw Failure(unexpected: response) }
+        guard let entry = found else { throw .notFound(key) }
+        guard !entry.contentType.isCollection else {
+            throw Failure(
+                Failure.Code(rawValue: "wrong-type"),
+                "the key holds a Redis \(entry.contentType.redisName), whose elements only grep"
+                    + " can show")
+        }
+        self = entry
+    }
+}
+
+extension ContentType {
+    /// The name of the type in a result: `text`, `json`, `bytes`, or that of a collection.
+    var documentType: String {
+        isCollection ? redisName : self == .text ? "text" : self == .json ? "json" : "bytes"
+    }
+}

@@ -1,0 +1,184 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+
+/// A stream's request to another component of its node. The result returns under `id`.
+package enum FeedAction {
+    case read(Key, atLeast: Version, id: UInt64)
+    case grep(Request, id: UInt64)
+    case cancelGrep(stream: UInt64?, id: UInt64)
+}
+
+/// A stream's index in the coordinator's table. It forms the low bits of the stream's ID and of the
+/// IDs of its requests, so that a reply finds its stream without a second table.
+struct FeedSlot {
+    private static let bits: UInt64 = 12
+    static let count = 1 << Int(bits)
+
+    let index: Int
+
+    init(index: Int) { self.index = index }
+
+    init(of id: UInt64) { index = Int(id & UInt64(Self.count - 1)) }
+
+    func nextID(_ context: inout NodeContext) -> UInt64 {
+        context.nextID() << Self.bits | UInt64(index)
+    }
+}
+
+/// Coordinates the streams of changes that this node's clients read (rules F1–F5).
+///
+/// Requests and replies only change a stream's state and schedule it. `step` does the work, so
+/// that a long history is read without recursion and without holding up the node.
+package struct FeedCoordinator {
+    private var slots: [ChangeStream?] = []
+    private var scheduled: [ChangeStream] = []
+    /// The requests of streams that have been closed.
+    private var actions: [FeedAction] = []
+    package private(set) var count = 0
+    /// Whether `step` has anything to do.
+    package private(set) var hasWork = false
+
+    package init() {}
+
+    package mutating func open(
+        _ query: ChangeQuery, _ request: RequestID, _ context: inout NodeContext
+    ) {
+        do throws(Failure) {
+            let query = try query.validated(at: context.now.wall)
+            let cursor = try cursor(of: query, context)
+            try checkLimits(query.restriction, &context)
+            let index = slots.firstIndex { $0 == nil } ?? slots.count
+            if index == slots.count { slots.append(nil) }
+            let id = FeedSlot(index: index).nextID(&context)
+            let stream = ChangeStream(query, from: cursor, id: id, request, context)
+            slots[index] = stream
+            count += 1
+            schedule(stream)
+        } catch {
+            context.reply(.failure(error), to: request)
+        }
+    }
+
+    package mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+        guard let stream = stream(id, of: request.session) else {
+            let text = "stream of changes \(id) has ended or was not opened on this connection"
+            return context.reply(.failure(Failure(.unknownStream, text)), to: request)
+        }
+        stream.beginPoll(request, &context)
+        schedule(stream)
+    }
+
+    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+        if let stream = stream(id, of: request.session) { close(stream, &context) }
+        let batch = ChangeBatch(
+            stream: id, events: [], cursor: nil, isCaughtUp: false, missingPartitions: 0)
+        context.reply(.changes(batch), to: request)
+    }
+
+    package func keepOpen(_ id: UInt64, of session: UInt64) {
+        stream(id, of: session)?.expiresWhenIdle = false
+    }
+
+    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+        for case let stream? in slots where stream.session == session { close(stream, &context) }
+    }
+
+    /// Returns the stream that may have issued a request, and schedules it. The stream itself
+    /// ignores the replies to requests that it does not know.
+    package mutating func recipient(of id: UInt64) -> ChangeStream? {
+        let index = FeedSlot(of: id).index
+        guard index < slots.count, let stream = slots[index] else { return nil }
+        schedule(stream)
+        return stream
+    }
+
+    package mutating func linkDown(_ peer: NodeID) {
+        for case let stream? in slots {
+            stream.handleDisconnect(from: peer)
+            schedule(stream)
+        }
+    }
+
+    /// Closes the streams that are not read, and lets the others check their deadlines and members.
+    package mutating func tick(_ context: inout NodeContext) {
+        for case let stream? in slots {
+            if stream.isIdle(context) { close(stream, &context) } else { schedule(stream) }
+        }
+    }
+
+    /// Runs the scheduled streams, and returns their requests to other components.
+    package mutating func step(_ context: inout NodeContext) -> [FeedAction] {
+        let streams = scheduled
+        scheduled = []
+        for stream in streams where self.stream(stream.id, of: stream.session) != nil {
+            stream.isScheduled = false
+            if stream.step(&context) { takeActions(of: stream) } else { close(stream, &context) }
+        }
+        defer { (actions, hasWork) = ([], false) }
+        return actions
+    }
+
+    private mutating func schedule(_ stream: ChangeStream) {
+        guard !stream.isScheduled else { return }
+        (stream.isScheduled, hasWork) = (true, true)
+        scheduled.append(stream)
+    }
+
+    package func stream(_ id: UInt64) -> ChangeStream? {
+        let index = FeedSlot(of: id).index
+        return index < slots.count && slots[index]?.id == id ? slots[index] : nil
+    }
+
+    private func stream(_ id: UInt64, of session: UInt64) -> ChangeStream? {
+        stream(id).flatMap { $0.session == session ? $0 : nil }
+    }
+
+    private mutating func takeActions(of stream: ChangeStream) {
+        actions += stream.actions
+        stream.actions = []
+    }
+
+    private mutating func close(_ stream: ChangeStream, _ context: inout NodeContext) {
+        stream.actions = []
+        stream.close(&context)
+        takeActions(of: stream)
+        (slots[stream.slot.index], hasWork) = (nil, true)
+        count -= 1
+    }
+
+    /// Returns the query's cursor, if it has one. Throws if this node cannot serve a stream yet.
+    private func cursor(of query: ChangeQuery, _ context: borrowing NodeContext) throws(Failure)
+        -> FeedCursor?
+    {
+        guard let topology = context.topology, context.time.isKnown || context.isSoleOwner else {
+            throw Failure(.notReady, "this node has not yet learned the cluster time")
+        }
+        guard case .cursor(let text) = query.start else { return nil }
+        let cursor = try FeedCursor(text, cluster: topology.clusterID)
+        guard cursor.epoch <= topology.epoch else {
+            throw Failure(
+                .notReady,
+                "the cursor was issued in epoch \(cursor.epoch), and this node is still in epoch"
+                    + " \(topology.epoch)")
+        }
+        return cursor
+    }
+
+    private func checkLimits(_ restriction: GrepRestriction?, _ context: inout NodeContext)
+        throws(Failure)
+    {
+        if let restriction, let limit = restriction.maxConcurrent,
+            slots.count(where: { $0?.query.restriction?.user == restriction.user }) >= limit
+        {
+            throw Failure(
+                .rateLimited,
+                "too many streams of changes of user \(restriction.user) on this node, the limit"
+                    + " is \(limit)")
+        }
+        let limit = min(context.limits.maxChangeStreams, FeedSlot.count)
+        guard count >= limit else { return }
+        context.metrics.overloaded += 1
+        throw Failure(
+            .overloaded, "too many streams of changes on this node, the limit is \(limit)")
+    }
+}

@@ -1,0 +1,101 @@
+import GrepvineDistCore
+import GrepvineReplication
+
+/// The progress of a reader of the change feed, from which any node of the cluster can resume. It
+/// does not depend on the reader's query.
+package struct FeedCursor: Equatable {
+    /// The reader's progress in one node's journal.
+    package struct Source: Equatable {
+        let node: NodeID
+        var position: JournalPosition
+        /// The offset since which the reader has missed no entry, the node's time when the reader
+        /// began there, and an upper bound on the versions that the node had stored before.
+        var firstOffset: UInt64
+        var enteredAt: Instant
+        var priorClock: HybridTimestamp
+        /// The version of the last coverage that the reader has seen.
+        var coverageVersion = Instant.start
+        /// The partitions in that coverage of which the journal is not a witness (rule F4).
+        var unproven = PartitionSet()
+        /// Whether `firstOffset` is the reader's start, and not the end of a hole.
+        package var isFromStart = false
+        /// Whether the last entries that the reader missed were discarded because of their age.
+        var wasTrimmed = false
+    }
+
+    /// The epoch of the topology whose members are the sources.
+    var epoch: UInt64
+    /// When the reader last reached the ends of the journals. It only selects the reason of a gap.
+    var readAt: WallTime
+    var lastFlush = Version.zero
+    /// The sources in which the reader has a position, sorted by node.
+    var sources: [Source] = []
+
+    private static let format: UInt8 = 1
+    /// The maximum length in characters, which is enough for 4,000 members.
+    private static let maxLength = 1280 << 10
+
+    static let invalid = Failure(
+        .badCursor,
+        "cursor is corrupt, or was not issued by the change feed of this cluster; start again"
+            + " without it")
+
+    private static func seal(of cluster: NodeID) -> CursorSeal {
+        CursorSeal("grepvine feed cursor", cluster: cluster)
+    }
+
+    func encoded(cluster: NodeID) -> String {
+        var body = ByteWriter(capacity: 64 + 65 * sources.count)
+        body.write(Self.format)
+        body.write(epoch)
+        body.write(UInt64(bitPattern: readAt.milliseconds))
+        body.write(lastFlush)
+        for source in sources {
+            body.write(source.node)
+            body.write(source.position.journal, source.position.offset)
+            body.write(source.firstOffset, source.priorClock.rawValue)
+            body.write(instant: source.enteredAt)
+            body.write(instant: source.coverageVersion)
+            let flags = UInt8(source.wasTrimmed ? 1 : 0) | UInt8(source.isFromStart ? 2 : 0)
+            body.write(flags | UInt8(source.unproven.isEmpty ? 0 : 4))
+            if !source.unproven.isEmpty { source.unproven.write(to: &body) }
+        }
+        return Self.seal(of: cluster).text(of: body.bytes)
+    }
+}
+
+extension FeedCursor {
+    /// Decodes a client's cursor. Throws unless this cluster issued it.
+    init(_ text: String, cluster: NodeID) throws(Failure) {
+        guard text.utf8.count <= Self.maxLength, let body = Self.seal(of: cluster).body(of: text)
+        else { throw Self.invalid }
+        var reader = ByteReader(body)
+        guard reader.readUInt8() == Self.format, let epoch = reader.readUInt64(),
+            let time = reader.readUInt64().map({ WallTime(milliseconds: Int64(bitPattern: $0)) }),
+            let flush = reader.readVersion()
+        else { throw Self.invalid }
+        self.init(epoch: epoch, readAt: time, lastFlush: flush)
+        while reader.remaining > 0 {
+            guard let source = Self.readSource(&reader),
+                sources.last.map({ $0.node < source.node }) ?? true
+            else { throw Self.invalid }
+            sources.append(source)
+        }
+    }
+
+    private static func readSource(_ reader: inout ByteReader) -> Source? {
+        guard let node = reader.readNodeID(),
+            let journal = reader.readUInt64(), journal != 0, let offset = reader.readUInt64(),
+            let first = reader.readUInt64(), let clock = reader.readUInt64(),
+            let enteredAt = reader.readInstant(), let version = reader.readInstant(),
+            let flags = reader.readUInt8(), flags < 8,
+            let unproven = flags & 4 == 0 ? PartitionSet() : PartitionSet(reading: &reader)
+        else { return nil }
+        return Source(
+            node: node,
+            position: JournalPosition(journal: journal, offset: offset), firstOffset: first,
+            enteredAt: enteredAt, priorClock: HybridTimestamp(rawValue: clock),
+            coverageVersion: version, unproven: unproven, isFromStart: flags & 2 != 0,
+            wasTrimmed: flags & 1 != 0)
+    }
+}

@@ -1,0 +1,197 @@
+package import GrepvineDistCore
+import GrepvineReplication
+
+/// One stream's subscription to the journal of one node, and the reader's progress in it.
+package struct FeedSource {
+    enum Availability: Equatable {
+        /// The node is reachable, and its first batch is expected.
+        case pending
+        case readable
+        /// The node is unreachable, is late, has refused the subscription or was rewound.
+        case unavailable
+    }
+
+    /// The time without a batch after which a source is late, and the subscription is replaced.
+    static let batchTimeout = JournalBatchMessage.progressInterval * 4
+
+    package let node: NodeID
+
+    // The reader's progress, which changes only as items leave the stream's queue.
+    /// The node's part of the cursor; nil until the reader has a position in its journal.
+    package private(set) var progress: FeedCursor.Source?
+    /// The journal's coverage; nil until the node has answered this stream.
+    private(set) var coverage: JournalCoverage?
+    private var hasAnswered = false
+    private(set) var hasReachedHead = false
+
+    // The probes, which a hole makes void.
+    /// The ID of the probe that has not been answered.
+    private(set) var awaitedProbe: UInt64?
+    /// The reply in the current round, and the latest reply in an earlier one.
+    var report: JournalProbeReply?
+    var evidence: JournalProbeReply?
+
+    // The subscription.
+    private(set) var subscription: UInt64?
+    private var nextBatch: UInt64 = 0
+    /// When the outstanding credit was sent; nil if there is none.
+    private var awaitedSince: Instant?
+    private var retryAt = Instant.start
+    /// Whether a subscription has timed out, was refused or was rewound since the last batch.
+    private var hasFailed = false
+    /// Whether an inspection has timed out since the last batch.
+    var hasMissedInspection = false
+
+    init(_ node: NodeID, progress: FeedCursor.Source? = nil) {
+        (self.node, self.progress) = (node, progress)
+    }
+
+    func availability(_ context: borrowing NodeContext) -> Availability {
+        guard !hasFailed, context.isReachable(node) else { return .unavailable }
+        return subscription != nil && hasAnswered ? .readable : .pending
+    }
+
+    /// Subscribes or sends credit, unless a batch is outstanding. The stream's queue must be empty.
+    ///
+    /// - Parameter message: The subscription to send if the reader has no position yet.
+    mutating func requestBatch(
+        _ message: @autoclosure () -> JournalSubscribeMessage, slot: FeedSlot,
+        _ context: inout NodeContext
+    ) {
+        guard awaitedSince == nil, retryAt <= context.now.instant, context.isReachable(node) else {
+            return
+        }
+        awaitedSince = context.now.instant
+        if let subscription {
+            _ = context.send(JournalCreditMessage(batch: nextBatch), subscription, to: node)
+            return
+        }
+        var message = message()
+        if let progress { message.start = .position(progress.position) }
+        let id = slot.nextID(&context)
+        (subscription, nextBatch, hasAnswered, hasReachedHead) = (id, 0, false, false)
+        _ = context.send(message, id, to: node)
+    }
+
+    /// Returns true if the batch is the one that was awaited.
+    mutating func accept(_ batch: JournalBatchMessage) -> Bool {
+        guard awaitedSince != nil, batch.number == nextBatch else { return false }
+        (awaitedSince, hasFailed, hasMissedInspection) = (nil, false, false)
+        nextBatch += 1
+        return true
+    }
+
+    /// Replaces a subscription whose request or batch seems to be lost.
+    mutating func checkTimeout(_ context: inout NodeContext) {
+        guard let awaitedSince,
+            awaitedSince + Self.batchTimeout <= context.linkTime(of: node)
+        else { return }
+        context.metrics.feed.failedSubscriptions += 1
+        fail(retryingAfter: .zero, &context)
+    }
+
+    /// Ends the subscription, and makes the source unavailable until its next batch.
+    mutating func fail(retryingAfter delay: Duration, _ context: inout NodeContext) {
+        unsubscribe(&context)
+        (hasFailed, retryAt) = (true, context.now.instant + delay)
+    }
+
+    /// Ends the subscription. The next one begins after the items that the reader has passed.
+    mutating func unsubscribe(_ context: inout NodeContext) {
+        if let subscription { _ = context.send(JournalCancelMessage(), subscription, to: node) }
+        (subscription, awaitedSince, retryAt) = (nil, nil, .start)
+    }
+
+    /// Forgets the subscription, which the node closes when the link breaks.
+    mutating func handleDisconnect() { (subscription, awaitedSince, hasFailed) = (nil, nil, false) }
+}
+
+/// The reader's progress.
+extension FeedSource {
+    /// Applies the start of a batch. A source without a position, or with a hole before the batch,
+    /// starts at the batch's first entry.
+    ///
+    /// - Parameters:
+    ///   - clock: The node's hybrid clock when it sent the batch.
+    ///   - isStart: Whether the batch is at the head, and fixes the reader's start.
+    ///   - hasLapsed: Whether the reader was away for longer than an unread journal is kept.
+    mutating func begin(
+        _ batch: JournalBatchMessage, clock: HybridTimestamp, isStart: Bool, hasLapsed: Bool
+    ) {
+        let isSameJournal = progress?.position.journal == batch.reached.journal
+        let coverage = batch.coverage ?? (isSameJournal ? coverage : nil) ?? JournalCoverage()
+        if isStart {
+            progress = FeedCursor.Source(
+                node: node, position: batch.reached, firstOffset: batch.reached.offset,
+                enteredAt: coverage.version, priorClock: clock, coverageVersion: coverage.version,
+                isFromStart: true)
+        } else if progress == nil || batch.followsHole {
+            progress = FeedCursor.Source(
+                node: node,
+                position: JournalPosition(journal: batch.reached.journal, offset: batch.oldest),
+                firstOffset: batch.oldest,
+                enteredAt: batch.oldest == 0 ? .start : max(batch.sentAt, coverage.version),
+                priorClock: clock,
+                wasTrimmed: isSameJournal || batch.oldest > 0 || progress != nil && hasLapsed)
+            (awaitedProbe, report, evidence) = (nil, nil, nil)
+        }
+        guard let known = progress else { return }
+        let unproven = Partition.all.filter { partition in
+            guard let floor = coverage[partition]?.floor else { return false }
+            return floor > known.coverageVersion || known.unproven.contains(partition)
+        }
+        progress?.unproven = PartitionSet(unproven)
+        progress?.coverageVersion = coverage.version
+        (self.coverage, hasAnswered) = (coverage, true)
+    }
+
+    /// Moves the position past an entry.
+    mutating func pass(to offset: UInt64) { progress?.position.offset = offset }
+
+    /// Applies the end of a batch.
+    mutating func end(_ batch: JournalBatchMessage) {
+        pass(to: batch.reached.offset)
+        hasReachedHead = batch.isAtHead
+    }
+}
+
+/// The journal as a witness (rule F4).
+extension FeedSource {
+    /// The covered partitions of which the journal is not a witness.
+    var unproven: [Partition] { coverage == nil ? [] : progress?.unproven.elements ?? [] }
+
+    /// Returns the interval of a partition, if the journal is a witness of it.
+    func witnessedInterval(of partition: Partition) -> JournalCoverage.Interval? {
+        progress?.unproven.contains(partition) == false ? coverage?[partition] : nil
+    }
+
+    /// Whether the reader has read everything that the journal had in the current round of probes.
+    var hasPassedProbe: Bool {
+        guard let report, let progress else { return false }
+        return progress.position.journal == report.head.journal
+            && progress.position.offset >= report.head.offset
+            && progress.coverageVersion >= report.coverageVersion
+    }
+
+    func hasPassed(_ end: JournalCoverage.Interval.End) -> Bool {
+        progress.map { $0.position.offset >= end.offset } ?? false
+    }
+
+    mutating func becomeWitness(of partitions: PartitionSet) {
+        progress?.unproven.subtract(partitions)
+        if progress?.unproven.isEmpty == true { progress?.wasTrimmed = false }
+    }
+
+    /// Begins a round of probes.
+    mutating func probe(as id: UInt64, _ context: inout NodeContext) {
+        (evidence, report, awaitedProbe) = (report ?? evidence, nil, nil)
+        guard let progress, availability(context) == .readable else { return }
+        let message = JournalProbeMessage(
+            partitions: progress.unproven, enteredAt: progress.enteredAt)
+        if context.send(message, id, to: node) { awaitedProbe = id }
+    }
+
+    mutating func receive(_ reply: JournalProbeReply, to request: UInt64) {
+        if request == awaitedProbe { (report, awaitedProbe) = (reply, nil) }
+    }
+}

@@ -1,0 +1,309 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+import GrepvineScan
+import GrepvineSearch
+
+/// The coordinator's state for one cluster-wide grep: the assignment of partitions to replicas, the
+/// merge of their hits and the client's progress (rules G1–G3 and G5).
+package struct CoordinatedGrep {
+    /// The part of a grep that is assigned to one replica.
+    struct ReplicaSearch {
+        /// The replica; `.none` while the search is deferred because all owners are stale
+        /// (rule G4) or a newer topology is awaited.
+        let owner: NodeID
+        /// Owners that were already tried for these partitions.
+        var attempts = FailedSearchAttempts()
+        /// The partitions assigned to the replica, minus those that it skipped.
+        var partitions: PartitionSet
+        /// The ID of the search, which is the request ID that opened it.
+        let search: UInt64
+        /// The key of the latest hit, after which another replica can resume the search.
+        var lastKey: Key?
+        var batchesReceived: UInt64 = 0
+        var isWaiting = true
+        var isFinished = false
+        /// When the outstanding batch was requested, and when that request times out.
+        var requestedAt: Instant
+        var deadline: Instant
+        /// The longest time that the replica has taken to send a batch.
+        var maxLatency = Duration.zero
+        /// For a hedged search, the ID of the slow search that it duplicates. Its hits are held
+        /// back until one of them wins.
+        var hedgeOf: UInt64?
+        /// Whether this hedged search has returned hits or finished.
+        var hasResult = false
+        /// Whether this search has been hedged; that happens at most once.
+        var wasHedged = false
+        /// The epoch in which the search was assigned. A deferred search resumes as soon as the
+        /// coordinator has reached this epoch.
+        var epoch = UInt64.max
+        /// Whether a deferred search resumes on all owners.
+        var resumesOnAllOwners = false
+
+        var isDeferred: Bool { owner == .none }
+    }
+
+    private(set) var query: GrepQuery
+    /// The position at which this page starts; nil for the first page.
+    let start: GrepPosition?
+    let session: UInt64
+    let deadline: Instant
+    var sources: [ReplicaSearch] = []
+    var merger = HitMerger(sources: 0)
+    /// At QUORUM, the merged hits that have not been returned yet.
+    var window = ConfirmationWindow()
+    /// The ID of the grep that confirms the window.
+    var confirmationID: UInt64?
+    /// For a confirmation, the client's grep and the hits to confirm.
+    var confirming: (grep: UInt64, hits: [GrepQuery.KeyVersion])?
+    var summary = GrepSummary()
+    /// The client request that is waiting for the next batch.
+    package var pendingRequest: RequestID?
+    let startedAt: Instant
+    /// The span of the request that started a traced grep.
+    var span: OpenSpan?
+    var lastUse: Instant
+    /// For each key that the query requires at a minimum version, the owners that have no record of
+    /// it.
+    private var missingAt: [Key: Set<NodeID>] = [:]
+    /// Partitions that were not searched completely.
+    private(set) var missing = PartitionSet()
+    private(set) var matchingLines = 0
+    private var replyBytes = 0
+    /// The position of the last hit returned to the client.
+    private(set) var position: GrepPosition?
+    /// Set when the grep's deadline passes. From then on, a hit is returned only if no replica can
+    /// still deliver an earlier key.
+    private(set) var isStopping = false
+    private(set) var isDone = false
+
+    static let batchBytes = 512 << 10
+    let maxBatchDocuments: Int
+    var batchLimit: BatchLimit
+    /// When the client last received a batch.
+    var lastReply: Instant
+
+    init(
+        query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: Instant,
+        batchDocuments: Int, now: Instant
+    ) {
+        self.query = query
+        self.start = start
+        self.session = session
+        self.deadline = deadline
+        maxBatchDocuments = batchDocuments
+        batchLimit = BatchLimit(maximum: batchDocuments)
+        (startedAt, lastUse, lastReply) = (now, now, now)
+    }
+
+    mutating func add(_ source: ReplicaSearch) {
+        sources.append(source)
+        merger.addSource()
+    }
+
+    mutating func markMissing(_ partitions: PartitionSet, _ reason: GrepSummary.IncompleteReason) {
+        guard !partitions.isEmpty else { return }
+        missing.formUnion(partitions)
+        summary.reasons.insert(reason)
+    }
+
+    func source(of search: UInt64) -> Int? { sources.firstIndex { $0.search == search } }
+
+    /// Adds a replica's batch to the merge. The caller must reassign the partitions that the
+    /// replica skipped.
+    mutating func receive(_ batch: GrepBatchMessage, from index: Int, now: Instant) {
+        sources[index].isWaiting = false
+        sources[index].batchesReceived += 1
+        sources[index].maxLatency = max(
+            sources[index].maxLatency, now - sources[index].requestedAt)
+        sources[index].partitions.subtract(batch.skipped.partitions)
+        if let key = batch.hits.lastKey { sources[index].lastKey = key }
+        merger.append(batch.hits, from: index)
+        if batch.isTruncated, let key = batch.hits.lastKey {
+            markMissing(PartitionSet([Partition(of: key)]), .bytes)
+        }
+        // Statistics describe whole segments and index blocks, and so the keys of all users.
+        if query.scope == nil { summary.add(batch.work, of: sources[index].owner) }
+        if sources[index].hedgeOf == nil {
+            guard batch.state != .timedOut else { return stop() }
+            if batch.state == .byteLimitReached || batch.isBudgetExhausted {
+                markMissing(sources[index].partitions, .bytes)
+            }
+        }
+        if batch.state.isFinal { end(index) }
+    }
+
+    /// The query to send to the replica that searches `partitions`. It keeps only those of the
+    /// client's minimum key versions whose keys are in these partitions.
+    func query(about partitions: PartitionSet) -> GrepQuery {
+        var query = query
+        query.restriction = query.scope.map(GrepRestriction.init(onReplicas:))
+        query.partitions = nil
+        query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
+        return query
+    }
+
+    /// Records that an owner has no record of keys that the query requires at a minimum version.
+    /// Once all owners of a key report this, the key counts as deleted, as it would for a read, and
+    /// the requirement is dropped.
+    mutating func recordKeys(
+        missing keys: [Key], at owner: NodeID, among owners: (Key) -> [NodeID]
+    ) {
+        let required = Set(query.atLeast.map(\.key))
+        for key in keys where required.contains(key) { missingAt[key, default: []].insert(owner) }
+        query.atLeast.removeAll { seen in
+            missingAt[seen.key].map { owners(seen.key).allSatisfy($0.contains) } ?? false
+        }
+    }
+
+    /// Marks a search as finished; no more batches are expected from it.
+    mutating func end(_ index: Int) {
+        guard !sources[index].isFinished else { return }
+        sources[index].isFinished = true
+        sources[index].isWaiting = false
+        merger.finish(index)
+    }
+
+    mutating func wait(for index: Int, since now: Instant, until deadline: Instant) {
+        sources[index].isWaiting = true
+        sources[index].requestedAt = now
+        sources[index].deadline = deadline
+    }
+
+    /// Indexes of the searches from which the merge needs another batch that has not been requested
+    /// yet.
+    var sourcesToFetch: [Int] {
+        merger.drainedSources.filter { !sources[$0].isWaiting && !sources[$0].isFinished }
+    }
+
+    /// Removes and returns up to one batch of hits in key order, stopping at the end of the page or
+    /// where a replica could still deliver an earlier key.
+    mutating func take() -> HitList {
+        var hits = HitList()
+        var lastLine = 0
+        let usesWindow = isAtQuorum && confirming == nil
+        while !isFull(hits), !isDone,
+            usesWindow ? window.moveNext(to: &hits) : merger.moveNext(to: &hits)
+        {
+            if let line = admitLast(of: &hits) {
+                lastLine = line
+                hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
+            } else {
+                hits.removeLast()
+                endPage()
+            }
+        }
+        if let key = hits.lastKey, let lines = hits.entries.last?.totals.matchingLines {
+            let earlier = start?.key == key ? start?.matchingLines ?? 0 : 0
+            position = GrepPosition(key: key, line: lastLine, matchingLines: earlier + lines)
+        }
+        if isStopping, !isDone {
+            // Hits still buffered in the merger are not returned, so their partitions are
+            // incomplete.
+            for index in sources.indices where merger.hasBufferedHits(index) {
+                markMissing(sources[index].partitions, .deadline)
+            }
+            markMissing(window.partitions, .deadline)
+        }
+        let isExhausted = sources.allSatisfy(\.isFinished) && merger.isFinished && window.isEmpty
+        if isStopping || isExhausted { isDone = true }
+        return hits
+    }
+
+    /// Returns whether `hits` fill a batch.
+    func isFull(_ hits: borrowing HitList) -> Bool {
+        hits.isFull(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
+    }
+
+    /// Counts the last of `hits` towards the page, and truncates it so that the page has at most
+    /// `limit` matching lines. Returns nil if the page has no room for it. Otherwise returns the
+    /// number of the last matching line kept if the hit was truncated, or else 0.
+    private mutating func admitLast(of hits: inout HitList) -> Int? {
+        let last = hits.count - 1
+        let remaining = (query.limit ?? .max) - matchingLines
+        guard remaining > 0 else { return nil }
+        var line = 0
+        if query.output == .lines, hits.entries[last].totals.matchingLines > remaining {
+            summary.limitReached = true
+            var hit = hits[last]
+            line = hit.keepFirst(remaining, after: query.contextAfter)
+            hits.replaceLast(with: hit)
+        }
+        let hit = hits.entries[last]
+        if let maxBytes = query.maxReplyBytes, replyBytes > 0, replyBytes + hit.size > maxBytes {
+            return nil
+        }
+        matchingLines += query.output == .lines ? hit.totals.matchingLines : 1
+        replyBytes += hit.size
+        return line
+    }
+
+    private mutating func endPage() {
+        summary.limitReached = true
+        isDone = true
+    }
+
+    /// The summary to send with the last batch.
+    func finalSummary() -> GrepSummary {
+        var final = summary
+        final.missing = missing.elements
+        final.nodeStats.sort { $0.node < $1.node }
+        return final
+    }
+
+    /// Whether no partition was searched because all replicas were overloaded.
+    var wasRejected: Bool {
+        missing.count == query.partitions?.count ?? Partition.count
+            && summary.reasons == [.overloaded]
+    }
+
+    /// Stops the grep at its deadline. The results end where a replica could still have delivered
+    /// an earlier key, so a cursor can resume there without skipping hits.
+    mutating func stop() {
+        isStopping = true
+        for source in sources where !source.isFinished && source.hedgeOf == nil {
+            markMissing(source.partitions, source.isDeferred ? .stale : .deadline)
+        }
+        summary.reasons.insert(.deadline)
+    }
+}
+
+extension GrepSummary {
+    fileprivate mutating func add(_ work: SearchStats, of owner: NodeID) {
+        guard work != SearchStats() else { return }
+        documentsSearched &+= work.documents
+        bytesSearched &+= work.scannedBytes
+        if let index = nodeStats.firstIndex(where: { $0.node == owner }) {
+            nodeStats[index].stats += work
+        } else {
+            nodeStats.append(NodeSearchStats(node: owner, name: "", stats: work))
+        }
+    }
+}
+
+extension DocumentHit {
+    /// Keeps only the first `count` matching lines and their context. Returns the number of the
+    /// last matching line kept.
+    package mutating func keepFirst(_ count: Int, after: Int) -> Int {
+        var seen = 0
+        var end = lines.count
+        var last = 0
+        for (index, line) in lines.enumerated() where line.isMatch {
+            seen += 1
+            guard seen == count else { continue }
+            last = line.number
+            end = index + 1
+            while end < lines.count, !lines[end].isMatch,
+                lines[end].number - line.number <= after
+            { end += 1 }
+            break
+        }
+        lines.removeSubrange(end...)
+        matchingLines = min(matchingLines, count)
+        matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
+        // The offset at which binary content was found describes the whole document, so a hit that
+        // is cut short omits it.
+        binaryOffset = nil
+        return last
+    }
+}

@@ -1,0 +1,61 @@
+import GrepvineDistCore
+package import GrepvineReplication
+
+/// Waiting for replicas that have missed writes or lack a version that the client has already seen
+/// (rule G4).
+extension GrepCoordinator {
+    /// Schedules a retry for partitions whose live owners are all stale, since the missing writes
+    /// are usually in flight.
+    mutating func deferSearch(
+        _ partitions: PartitionSet, after: Key?, attempts: FailedSearchAttempts, for id: UInt64,
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard !attempts.allowsStale else { return }
+        let delay = context.timeouts.retry
+        let since = attempts.staleSince ?? context.now.instant
+        guard context.now.instant < since + delay * 2 else {
+            streams[id]?.markMissing(partitions, .stale)
+            // Stop waiting: search the stale data, and report the result as incomplete.
+            var finalAttempt = FailedSearchAttempts(failed: attempts.failed)
+            finalAttempt.allowsStale = true
+            return search(
+                partitions, after: after, attempts: finalAttempt, for: id, &context, replica)
+        }
+        let retry = FailedSearchAttempts(failed: attempts.failed, staleSince: since)
+        addDeferredSearch(partitions, after: after, attempts: retry, for: id, &context)
+    }
+
+    /// Adds a placeholder that is assigned after the retry interval, or once the node has adopted
+    /// `epoch`. It holds back the other replicas' hits, because results are in key order and these
+    /// partitions may contain earlier keys.
+    mutating func addDeferredSearch(
+        _ partitions: PartitionSet, after: Key?, attempts: FailedSearchAttempts,
+        untilEpoch epoch: UInt64 = .max, onAllOwners: Bool = false, for id: UInt64,
+        _ context: inout NodeContext
+    ) {
+        let search = context.nextID()
+        streams[id]?.add(
+            CoordinatedGrep.ReplicaSearch(
+                owner: .none, attempts: attempts, partitions: partitions, search: search,
+                lastKey: after,
+                requestedAt: context.now.instant, deadline: .distantFuture, epoch: epoch,
+                resumesOnAllOwners: onAllOwners))
+        streamIDBySearch[search] = id
+        context.schedule(.deferredSearch(search), after: context.timeouts.retry)
+    }
+
+    package mutating func resumeDeferredSearch(
+        _ search: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let id = streamIDBySearch.removeValue(forKey: search),
+            let index = streams[id]?.source(of: search),
+            let source = streams[id]?.sources[index]
+        else { return }
+        streams[id]?.end(index)
+        self.search(
+            source.partitions, after: source.lastKey, onAllOwners: source.resumesOnAllOwners,
+            attempts: source.attempts, for: id, &context,
+            replica)
+        pump(id, &context, replica)
+    }
+}

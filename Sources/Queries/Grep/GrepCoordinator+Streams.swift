@@ -1,0 +1,232 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+import GrepvineScan
+import GrepvineSearch
+
+/// The client side of a grep: streams hits merged in key order and reports the partitions that
+/// could not be searched.
+extension GrepCoordinator {
+    package mutating func begin(
+        _ query: GrepQuery, _ request: RequestID, deadline: Duration?, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard let topology = context.topology else { return }
+        var (query, start) = (query, GrepPosition?.none)
+        do throws(Failure) {
+            try query.checkLimits()
+            try checkConcurrency(query.restriction)
+            // Whether a required version is met would reveal the version of a key out of scope.
+            if let scope = query.scope { query.atLeast.removeAll { !scope.contains($0.key.bytes) } }
+            if let text = query.cursor {
+                let cursor = try GrepCursor(text, for: query, cluster: topology.clusterID)
+                start = cursor.position
+                (query.cursor, query.filter.notBefore) = (nil, cursor.notBefore)
+            } else if let age = query.filter.newerThan {
+                query.filter.notBefore = context.now.wall + (.zero - age)
+            }
+            query.filter.newerThan = nil
+        } catch {
+            return context.reply(.failure(error), to: request)
+        }
+        do throws(PatternError) {
+            _ = try LineMatcher(query)
+        } catch {
+            return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
+        }
+        guard clientStreamCount < context.limits.maxConcurrentGreps else {
+            context.metrics.overloaded += 1
+            let text =
+                "too many concurrent greps on this node, the limit is"
+                + " \(context.limits.maxConcurrentGreps) (grep-max-concurrent); nothing was"
+                + " searched"
+            return context.reply(.failure(Failure(.overloaded, text)), to: request)
+        }
+        context.metrics.grep.greps += 1
+        if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
+        let id = context.nextID()
+        let end =
+            context.now.instant + min(deadline ?? context.timeouts.grep, .seconds(600))
+        var stream = CoordinatedGrep(
+            query: query, start: start, session: request.session, deadline: end,
+            batchDocuments: 2 * context.limits.searchBatchSize, now: context.now.instant)
+        (stream.pendingRequest, stream.span) = (request, context.currentSpan)
+        streams[id] = stream
+        search(
+            query.partitions ?? PartitionSet(Partition.all), after: nil,
+            onAllOwners: query.options.searchesAllOwners,
+            for: id, &context, replica)
+        scheduleTimer(id, &context)
+        pump(id, &context, replica)
+    }
+
+    /// Throws if this node already coordinates as many greps for the user as the user may have.
+    private func checkConcurrency(_ restriction: GrepRestriction?) throws(Failure) {
+        guard let restriction, let limit = restriction.maxConcurrent,
+            streams.values.count(where: { $0.query.restriction?.user == restriction.user }) >= limit
+        else { return }
+        throw Failure(
+            .rateLimited,
+            "too many concurrent greps of user \(restriction.user) on this node, the limit is"
+                + " \(limit); nothing was searched")
+    }
+
+    private func isStream(_ id: UInt64, of session: UInt64) -> Bool {
+        streams[id]?.session == session && streams[id]?.confirming == nil
+    }
+
+    /// Handles a client's request for the next batch.
+    package mutating func next(
+        _ id: UInt64, _ request: RequestID, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) {
+        guard isStream(id, of: request.session) else {
+            let text = "grep stream \(id) has ended or was not opened on this connection"
+            return context.reply(.failure(Failure(.unknownStream, text)), to: request)
+        }
+        if let replaced = streams[id]?.pendingRequest {
+            context.reply(.hits(GrepBatch(stream: id, hits: [])), to: replaced)
+        }
+        streams[id]?.pendingRequest = request
+        streams[id]?.lastUse = context.now.instant
+        if let lastReply = streams[id]?.lastReply {
+            streams[id]?.batchLimit.record(delay: context.now.instant - lastReply)
+        }
+        pump(id, &context, replica)
+    }
+
+    package mutating func cancel(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
+        guard isStream(id, of: request.session) else {
+            return context.reply(
+                .hits(GrepBatch(stream: id, hits: [], summary: GrepSummary())), to: request)
+        }
+        let summary = streams[id]?.finalSummary()
+        if let start = streams[id]?.startedAt {
+            context.metrics.grep.durations.record(context.now.instant - start)
+        }
+        closeStream(id, &context)
+        context.reply(.hits(GrepBatch(stream: id, hits: [], summary: summary)), to: request)
+    }
+
+    /// Replies to the waiting client if any hits are ready, and requests the batches that the merge
+    /// needs.
+    mutating func pump(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let id = streams[id]?.confirming?.grep ?? id
+        guard let request = streams[id]?.pendingRequest else { return }
+        if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
+        guard let hits = streams[id]?.take(), let stream = streams[id] else { return }
+        if stream.isDone {
+            closeStream(id, &context)
+            return context.reply(finalResponse(of: stream, id, hits, &context), to: request)
+        }
+        if !hits.isEmpty {
+            streams[id]?.pendingRequest = nil
+            streams[id]?.lastReply = context.now.instant
+            context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
+        }
+        for index in stream.sourcesToFetch { requestNextBatch(id, index, &context) }
+    }
+
+    private mutating func finalResponse(
+        of stream: CoordinatedGrep, _ id: UInt64, _ hits: HitList,
+        _ context: inout NodeContext
+    ) -> Response {
+        let summary = summary(of: stream, context)
+        for reason in summary.reasons { context.metrics.grep.incomplete[Int(reason.rawValue)] += 1 }
+        guard stream.wasRejected else {
+            context.metrics.grep.durations.record(context.now.instant - stream.startedAt)
+            return .hits(GrepBatch(stream: id, hits: hits, summary: summary))
+        }
+        context.metrics.overloaded += 1
+        return .failure(
+            Failure(
+                .overloaded,
+                "all replicas have reached their limit of concurrent searches"
+                    + " (grep-max-concurrent); nothing was searched"))
+    }
+
+    /// The final summary, with the names of the participating nodes and the cursor for the next
+    /// page.
+    private func summary(of stream: CoordinatedGrep, _ context: borrowing NodeContext)
+        -> GrepSummary
+    {
+        var summary = stream.finalSummary()
+        if summary.limitReached || summary.deadlinePassed,
+            let position = stream.position ?? stream.start
+        {
+            summary.cursor = cursor(at: position, of: stream.query, context)
+        }
+        for index in summary.nodeStats.indices {
+            summary.nodeStats[index].name = context.name(of: summary.nodeStats[index].node)
+        }
+        return summary
+    }
+
+    /// Returns the cursor that resumes the query after `position`; nil if this node has no
+    /// topology.
+    package func cursor(
+        at position: GrepPosition, of query: GrepQuery, _ context: borrowing NodeContext
+    ) -> String? {
+        guard let cluster = context.topology?.clusterID else { return nil }
+        var position = position
+        // If the previous page ended within the same document, add the matching lines that earlier
+        // pages returned from it.
+        if position.line > 0, let text = query.cursor,
+            let start = try? GrepCursor(text, for: query, cluster: cluster).position,
+            start.key == position.key
+        {
+            position.matchingLines += start.matchingLines
+        }
+        return GrepCursor(position, notBefore: query.filter.notBefore)
+            .encoded(for: query, cluster: cluster)
+    }
+
+    /// Runs a stream's periodic checks: idle client, grep deadline, timed-out searches and hedging.
+    package mutating func onStreamTimer(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        guard let stream = streams[id] else { return }
+        // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
+        if stream.pendingRequest == nil, stream.confirming == nil,
+            RequestOrigin(session: stream.session) != .feed,
+            stream.lastUse + context.timeouts.idleStream <= context.now.instant
+        {
+            return closeStream(id, &context)
+        }
+        if stream.deadline <= context.now.instant, stream.pendingRequest != nil {
+            streams[id]?.stop()
+            return pump(id, &context, replica)
+        }
+        for source in stream.sources
+        where source.isWaiting && source.deadline <= context.linkTime(of: source.owner) {
+            fail(search: source.search, &context, replica)
+        }
+        hedge(id, &context, replica)
+        scheduleTimer(id, &context)
+    }
+
+    mutating func scheduleTimer(_ id: UInt64, _ context: inout NodeContext) {
+        guard let stream = streams[id] else { return }
+        let slow = stream.nextHedgeTime(minDelay: context.timeouts.grepHedge) ?? .distantFuture
+        let times = [
+            context.now.instant + context.timeouts.retry, stream.deadline, slow,
+        ]
+        guard let wakeTime = times.filter({ $0 > context.now.instant }).min() else { return }
+        context.timers.add(.grepStream(id), due: wakeTime)
+    }
+
+    package mutating func closeStream(_ id: UInt64, _ context: inout NodeContext) {
+        guard let stream = streams.removeValue(forKey: id) else { return }
+        cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
+        for source in stream.sources { streamIDBySearch[source.search] = nil }
+        if let confirmation = stream.confirmationID { closeStream(confirmation, &context) }
+    }
+
+    /// Closes all streams of a disconnected client.
+    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+        for id in streams.keys.sorted() where streams[id]?.session == session {
+            closeStream(id, &context)
+        }
+    }
+}

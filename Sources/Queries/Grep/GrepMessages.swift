@@ -1,0 +1,231 @@
+import GrepvineDistCore
+package import GrepvineReplication
+import GrepvineScan
+import GrepvineTransport
+
+/// Starts a search of the given partitions on a replica, which replies with the first batch.
+package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.grepOpen
+
+    var partitions: PartitionSet
+    var after: Key?
+    /// The position at which the previous page of the query ended.
+    var position: GrepPosition?
+    var query: GrepQuery
+    /// Whether the replica should also search partitions in which it may have missed writes. Set
+    /// when no up-to-date replica is available.
+    var allowsStale = false
+    /// For a confirmation, the hits to confirm, in key order. The replica replies only for keys of
+    /// which it has a newer version (rule G5).
+    var unconfirmed: [GrepQuery.KeyVersion]?
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 256)
+        partitions.write(to: &body)
+        var flags: UInt8 = (after == nil ? 0 : 1) | (position == nil ? 0 : 2)
+        if unconfirmed != nil { flags |= 16 }
+        body.write(flags | (allowsStale ? 4 : 0) | (query.scope == nil ? 0 : 8))
+        body.write(uint16Prefixed: after?.bytes ?? [])
+        if let position {
+            body.write(uint16Prefixed: position.key.bytes)
+            body.write(UInt64(position.line))
+            body.write(UInt64(position.matchingLines))
+        }
+        query.scope?.write(to: &body)
+        unconfirmed?.write(to: &body)
+        body.write(raw: Request.grep(query).encoded())
+        return body.bytes
+    }
+
+    init(
+        partitions: PartitionSet, after: Key?, position: GrepPosition? = nil, query: GrepQuery
+    ) {
+        self.partitions = partitions
+        self.after = after
+        self.position = position
+        self.query = query
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let partitions = PartitionSet(reading: &reader),
+            let flags = reader.readUInt8(), flags < 32, let key = reader.readUInt16Prefixed()
+        else { return nil }
+        var position: GrepPosition?
+        if flags & 2 != 0 {
+            guard let read = GrepPosition(reading: &reader) else { return nil }
+            position = read
+        }
+        var scope: KeyScope?
+        if flags & 8 != 0 {
+            guard let read = KeyScope(reading: &reader) else { return nil }
+            scope = read
+        }
+        let unconfirmed = flags & 16 == 0 ? nil : [GrepQuery.KeyVersion](reading: &reader)
+        guard flags & 16 == 0 || unconfirmed != nil else { return nil }
+        guard let rest = reader.read(count: reader.remaining),
+            case .grep(let query)? = try? Array(rest).withUnsafeBytes({ try Request(decoding: $0) })
+        else { return nil }
+        self.init(
+            partitions: partitions, after: flags & 1 == 1 ? Key(Array(key)) : nil,
+            position: position, query: query)
+        allowsStale = flags & 4 != 0
+        self.unconfirmed = unconfirmed
+        self.query.restriction = scope.map(GrepRestriction.init(onReplicas:))
+    }
+}
+
+extension KeyScope {
+    func write(to body: inout ByteWriter) {
+        body.write(UInt32(entries.count))
+        for entry in entries {
+            body.write(entry.databases.rawValue)
+            body.write(UInt32(entry.pattern.glob.count))
+            body.write(raw: entry.pattern.glob)
+        }
+    }
+
+    init?(reading reader: inout ByteReader) {
+        guard let count = reader.readUInt32() else { return nil }
+        var entries: [Entry] = []
+        for _ in 0..<count {
+            guard let databases = reader.readUInt16(), let length = reader.readUInt32(),
+                let glob = reader.read(count: Int(length))
+            else { return nil }
+            entries.append(
+                Entry(pattern: KeyPattern(Array(glob)), databases: DatabaseSet(rawValue: databases))
+            )
+        }
+        self.init(entries)
+    }
+}
+
+extension [GrepQuery.KeyVersion] {
+    fileprivate func write(to body: inout ByteWriter) {
+        body.write(UInt32(count))
+        for item in self {
+            body.write(uint16Prefixed: item.key.bytes)
+            body.write(item.version)
+        }
+    }
+
+    fileprivate init?(reading reader: inout ByteReader) {
+        guard let count = reader.readUInt32(), count <= GrepQuery.maxKeyVersions else { return nil }
+        self = []
+        for _ in 0..<count {
+            guard let key = reader.readUInt16Prefixed(), (1...Key.maxLength).contains(key.count),
+                let version = reader.readVersion()
+            else { return nil }
+            append(GrepQuery.KeyVersion(Key([UInt8](key)), version))
+        }
+    }
+}
+
+extension GrepPosition {
+    fileprivate init?(reading reader: inout ByteReader) {
+        guard let key = reader.readUInt16Prefixed(),
+            let line = reader.readCount(),
+            let matchingLines = reader.readCount()
+        else { return nil }
+        self.init(key: Key(Array(key)), line: line, matchingLines: matchingLines)
+    }
+}
+
+/// A batch of one replica's hits in key order, with the partitions that it did not search.
+package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.grepBatch
+
+    /// Sequence number of the batch, starting at 0.
+    var number: UInt64
+    var state: SearchState
+    var skipped: SkippedPartitions
+    /// Search statistics; sent with the last batch.
+    var work: SearchStats
+    var hits: HitList
+    /// Whether lines of the last document were dropped to fit the batch into a frame.
+    var isTruncated = false
+    /// Whether a search in progress has used up its byte budget.
+    var isBudgetExhausted = false
+
+    init(
+        number: UInt64 = 0, _ state: SearchState, skipped: SkippedPartitions = SkippedPartitions(),
+        work: SearchStats = SearchStats(), hits: HitList = []
+    ) {
+        self.number = number
+        self.state = state
+        self.skipped = skipped
+        self.work = work
+        self.hits = hits
+    }
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 512 + 32 * hits.count + hits.bytes.count)
+        let flags = (isTruncated ? Self.truncatedFlag : 0) | Self.hitListFlag
+        body.write(state.rawValue | flags | (isBudgetExhausted ? Self.budgetFlag : 0))
+        body.write(number)
+        skipped.write(to: &body)
+        for number in work.fields { body.write(number) }
+        hits.write(to: &body)
+        return body.bytes
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        guard let flags = reader.readUInt8(),
+            let state = SearchState(rawValue: flags & ~Self.allFlags),
+            let number = reader.readUInt64(),
+            let skipped = SkippedPartitions(reading: &reader),
+            let work = SearchStats(reading: &reader)
+        else { return nil }
+        self.init(number: number, state, skipped: skipped, work: work)
+        isTruncated = flags & Self.truncatedFlag != 0
+        isBudgetExhausted = flags & Self.budgetFlag != 0
+        let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
+        guard flags & Self.hitListFlag != 0, let list = HitList(decoding: rest) else { return nil }
+        hits = list
+    }
+
+    private static let truncatedFlag: UInt8 = 0x80
+    /// Says that the hits are encoded as a `HitList`, which is the only encoding.
+    private static let hitListFlag: UInt8 = 0x40
+    private static let budgetFlag: UInt8 = 0x20
+    private static let allFlags = truncatedFlag | hitListFlag | budgetFlag
+}
+
+extension SearchStats {
+    fileprivate init?(reading reader: inout ByteReader) {
+        var numbers: [UInt64] = []
+        for _ in 0..<Self.fieldCount {
+            guard let number = reader.readUInt64() else { return nil }
+            numbers.append(number)
+        }
+        self.init(fields: numbers)
+    }
+}
+
+/// Requests the batch with the given sequence number.
+package struct GrepNextMessage: DecodablePeerMessage {
+    package static let kind = PeerMessageKind.grepNext
+
+    package var batch: UInt64
+
+    init(batch: UInt64) { self.batch = batch }
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 8)
+        body.write(batch)
+        return body.bytes
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        guard body.count >= 8 else { return nil }
+        batch = body.word(at: 0)
+    }
+}
+
+/// Cancels a search on a replica.
+package struct GrepCancelMessage: EmptyMessage {
+
+    package init() {}
+    package static let kind = PeerMessageKind.grepCancel
+}

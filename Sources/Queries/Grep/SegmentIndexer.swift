@@ -1,0 +1,46 @@
+package import GrepvineReplication
+package import GrepvineScan
+import GrepvineStorage
+
+/// Schedules the building of trigram indexes for grep. Only one segment is indexed at a time, which
+/// bounds the memory in use.
+package struct SegmentIndexer {
+    package var isBuilding = false
+
+    package init() {}
+}
+
+extension SegmentIndexer {
+    /// Finds segments that have been unchanged for long enough and starts indexing the next one.
+    /// Called periodically.
+    package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard context.configuration.indexesForGrep else { return }
+        replica.findIndexableSegments()
+        indexNext(&context, replica)
+    }
+
+    private mutating func indexNext(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+    {
+        guard !isBuilding, let job = replica.store.nextToIndex() else { return }
+        isBuilding = true
+        context.effects.append(
+            .index(TrigramIndexTask(order: job, blockSize: context.configuration.indexBlockSize)))
+    }
+
+    /// Attaches a finished index to its segment, or discards it if the segment was freed or memory
+    /// is short.
+    package mutating func onIndexed(
+        _ report: IndexBuildResult, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        isBuilding = false
+        if let corrupt = report.corruptSegment { replica.salvage(corrupt, &context) }
+        guard let index = report.index else { return }
+        context.metrics.grep.indexedBytes += UInt64(index.covered)
+        if replica.attach(index, to: report.order) {
+            context.metrics.grep.indexesBuilt += 1
+        } else {
+            context.metrics.grep.indexesDiscarded += 1
+        }
+        indexNext(&context, replica)
+    }
+}

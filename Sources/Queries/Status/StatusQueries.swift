@@ -1,0 +1,85 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+import GrepvineTransport
+
+/// Asks members for the reports that `grepvine status` gets from each of them directly.
+package struct StatusQueries {
+    /// A report of a member. The raw values are part of the wire format.
+    package enum Report: UInt8, CaseIterable, Sendable {
+        case health, repair, settings
+    }
+
+    private static let timeout = Duration.seconds(2)
+    private static let maxPending = 4096
+
+    private var pending: [UInt64: (request: RequestID, member: NodeID)] = [:]
+
+    package init() {}
+
+    package mutating func ask(
+        _ member: NodeID, for report: Report, _ request: RequestID, _ context: inout NodeContext
+    ) throws(Failure) {
+        guard pending.count < Self.maxPending else {
+            throw Failure(.overloaded, "too many status requests are in progress")
+        }
+        let id = context.nextID()
+        guard context.send(StatusQueryMessage(report: report), id, to: member) else {
+            return context.reply(Self.disconnected(context.configuration.name), to: request)
+        }
+        pending[id] = (request, member)
+        context.timers.add(.statusQuery(id), due: context.now.instant + Self.timeout)
+    }
+
+    package mutating func linkDown(_ peer: NodeID, _ context: inout NodeContext) {
+        for id in pending.keys.sorted() where pending[id]?.member == peer {
+            finish(id, Self.disconnected(context.configuration.name), &context)
+        }
+    }
+
+    private static func disconnected(_ node: String) -> Response {
+        .failure(Failure(.unavailable, "\(node) has no connection to it"))
+    }
+
+    package mutating func onTimeout(_ id: UInt64, _ context: inout NodeContext) {
+        finish(id, .failure(Failure(.timedOut, "no reply within \(Self.timeout)")), &context)
+    }
+
+    package mutating func finish(
+        _ id: UInt64, _ response: Response, _ context: inout NodeContext
+    ) {
+        guard let query = pending.removeValue(forKey: id) else { return }
+        context.reply(response, to: query.request)
+    }
+}
+
+package struct StatusQueryMessage: DecodablePeerMessage {
+    package static let kind = PeerMessageKind.statusQuery
+
+    package let report: StatusQueries.Report
+
+    init(report: StatusQueries.Report) { self.report = report }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        guard body.count >= 1, let report = StatusQueries.Report(rawValue: body[0]) else {
+            return nil
+        }
+        self.report = report
+    }
+
+    package func encoded() -> [UInt8] { [report.rawValue] }
+}
+
+package struct StatusReplyMessage: DecodablePeerMessage {
+    package static let kind = PeerMessageKind.statusReply
+
+    package let response: Response
+
+    package init(response: Response) { self.response = response }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        guard let response = try? Response(decoding: body) else { return nil }
+        self.response = response
+    }
+
+    package func encoded() -> [UInt8] { response.encoded() }
+}

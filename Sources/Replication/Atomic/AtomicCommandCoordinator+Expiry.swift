@@ -1,0 +1,62 @@
+package import GrepvineDistCore
+
+/// An expiry change that runs as an atomic command, because rewriting the value that it has read
+/// could undo a concurrent write.
+package struct AtomicExpiryChange {
+    let change: ExpiryChange
+    let key: Key
+    /// The version that the request has read or tried to write. A changed record has a higher one.
+    let seen: Version
+
+    /// A batch whose replies say whether the key exists and whether its expiry was changed.
+    fileprivate var command: AtomicCommand {
+        let words: [String]
+        switch change.expiration {
+        case .never: words = ["persist"]
+        case .keep: words = ["exists"]
+        case .at(let time): words = ["pexpireat", "\(time.milliseconds)"]
+        case .after(let time): words = ["pexpire", "\(time.wholeMilliseconds)"]
+        }
+        let change = AtomicCommand(words.map { Array($0.utf8) })
+        return AtomicCommand(batching: [AtomicCommand("exists"), change])
+    }
+
+    /// Converts the response to the command into the response to the request.
+    func response(from response: Response, _ context: borrowing NodeContext) -> Response {
+        guard case .atomic(let reply, let version) = response else { return response }
+        guard case .array(let replies) = reply, replies.count == 2,
+            case .integer(let changed) = replies[1]
+        else {
+            return .failure(Failure(.badRequest, "the expiry is out of range; nothing was written"))
+        }
+        let owners = context.topology?.establishedOwners(of: Partition(of: key)).count ?? 1
+        return .written(
+            WriteReceipt(
+                version: changed == 1 && version > seen ? version : .zero,
+                acks: Consistency.quorum.required(of: owners), owners: owners,
+                existed: replies[0] == .integer(1)))
+    }
+}
+
+extension AtomicExpiryChange {
+    /// Replaces a mutation that would bring back a value which FLUSHALL has deleted since it was
+    /// read. Returns nil for any other mutation.
+    init?(ifFlushed mutation: Mutation, _ replica: borrowing LocalReplica) {
+        guard let change = mutation.expiryChange,
+            case .successorOf(let seen) = mutation.versionChoice,
+            seen.clock <= replica.flushFences.flushedUpTo
+        else { return nil }
+        self.init(change: change, key: mutation.key, seen: seen)
+    }
+}
+
+extension AtomicCommandCoordinator {
+    package mutating func execute(
+        _ expiry: AtomicExpiryChange, until deadline: Instant, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        execute(
+            expiry.command, on: expiry.key, .expiryChange(expiry), until: deadline, &context,
+            &replica)
+    }
+}

@@ -1,0 +1,138 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+
+/// The proposer's queue of atomic commands for one key. Commands that arrive during a Paxos round
+/// are batched into the next: the key is read once, the commands are applied in order, and the
+/// result is written once.
+///
+/// A queue and its round are reused for other keys, so that a command allocates neither. One thread
+/// uses them, so their properties skip Swift's run-time exclusivity checks.
+package final class CommandQueue {
+    /// One Paxos round for a batch of commands.
+    final class Round {
+        @exclusivity(unchecked) var batch: [QueuedCommand] = []
+        /// The round's ballot; nil for a read-only round, which needs no promise.
+        @exclusivity(unchecked) var ballot: Version?
+        /// Whether the round stores the value under its ballot even if no command changes it.
+        @exclusivity(unchecked) var rewrites = false
+        @exclusivity(unchecked) var replies: [CommandReply] = []
+        @exclusivity(unchecked) var admission = WriteAdmission.ordinary
+        /// The proposer's own record at the start of the round, until phase 1 has ended.
+        @exclusivity(unchecked) var localCopy: LocalCopy?
+        /// Empty unless the round loads or writes chunks, which keeps other rounds small.
+        @exclusivity(unchecked) fileprivate var chunkState: [PaxosRoundChunkState] = []
+
+        var usesChunks: Bool { !chunkState.isEmpty }
+
+        var chunks: PaxosRoundChunkState {
+            _read {
+                if chunkState.isEmpty { yield PaxosRoundChunkState() } else { yield chunkState[0] }
+            }
+            _modify {
+                if chunkState.isEmpty { chunkState = [PaxosRoundChunkState()] }
+                yield &chunkState[0]
+            }
+        }
+
+        var deadline: Instant { batch.reduce(.start) { max($0, $1.deadline) } }
+    }
+
+    /// The proposer's own record of the key, and the round's result if a quorum has that record.
+    struct LocalCopy {
+        enum Result {
+            /// The replies are complete, and the commands change nothing.
+            case unchanged
+            /// The replies are complete, and phase 2 is this one write.
+            case write(AcceptRequest)
+            /// The round needs the record again. It may have been evaluated already.
+            indirect case open(ReadCoordinator.Outcome, Evaluation?)
+        }
+
+        let version: Version
+        let hasValue: Bool
+        /// The memory that the round holds for the copy and its result, in bytes.
+        var size = 0
+        var result = Result.unchanged
+
+        init(_ outcome: ReadCoordinator.Outcome) {
+            version = outcome.storedVersion
+            hasValue = if case .value = outcome { true } else { false }
+        }
+
+        /// Whether a read has returned this record. A value and its expired form share a version.
+        func matches(_ outcome: ReadCoordinator.Outcome) -> Bool {
+            let other = LocalCopy(outcome)
+            return version == other.version && hasValue == other.hasValue
+        }
+    }
+
+    /// The result of applying a round's commands to one version of the key.
+    struct Evaluation {
+        let version: Version
+        let before: StoredValue?
+        var after: StoredValue?
+        var hasChanged = false
+    }
+
+    /// Maximum number of commands in one round.
+    static let maxBatchSize = 256
+    /// The size in bytes of a round's commands and chunks above which it is given more time.
+    static let largeRoundSize = 256 << 10
+
+    /// The queue's position in `CommandQueues`.
+    let slot: Int
+    /// The key; empty while the queue is not in use.
+    @exclusivity(unchecked) private(set) var key = Key([])
+    @exclusivity(unchecked) private(set) var hash = KeyHash(bits: 0)
+    @exclusivity(unchecked) var waiting: [QueuedCommand] = []
+    @exclusivity(unchecked) private(set) var round: Round?
+    private let roundStorage = Round()
+    /// Whether the queue is in the list of those that may start a round.
+    @exclusivity(unchecked) var isReady = false
+    /// Whether the next round must use a ballot, because the previous round found that it has to
+    /// write.
+    @exclusivity(unchecked) var needsPromise = false
+    /// The collection's version at the time when a Paxos round last found one of its chunks
+    /// missing.
+    @exclusivity(unchecked) var versionWithMissingChunks: Version?
+    /// Number of consecutive rounds that were preempted; it determines the backoff.
+    @exclusivity(unchecked) var conflicts = 0
+    @exclusivity(unchecked) var isBackingOff = false
+    /// The size of the chunks that an earlier attempt of the round has loaded.
+    @exclusivity(unchecked) var chunkBytesLoaded = 0
+    /// Whether a round was rejected for lack of space on the replicas.
+    @exclusivity(unchecked) var wasOutOfSpace = false
+    /// The span of a traced command in the queue. The rounds belong to it until it ends.
+    @exclusivity(unchecked) package var span: OpenSpan?
+
+    init(slot: Int) { self.slot = slot }
+
+    /// Assigns an empty queue to a key.
+    func reset(to key: Key, _ hash: KeyHash) {
+        (self.key, self.hash) = (key, hash)
+        span = nil
+        (needsPromise, isBackingOff, wasOutOfSpace) = (false, false, false)
+        (versionWithMissingChunks, conflicts, chunkBytesLoaded) = (nil, 0, 0)
+    }
+
+    /// Starts a round with the first `count` waiting commands.
+    func beginRound(of count: Int) -> Round {
+        if count == waiting.count {
+            swap(&waiting, &roundStorage.batch)
+        } else {
+            roundStorage.batch += waiting[..<count]
+            waiting.removeFirst(count)
+        }
+        round = roundStorage
+        return roundStorage
+    }
+
+    /// Discards the round. The storage of a few commands is kept for the next one.
+    func endRound() {
+        guard let round = round.take() else { return }
+        round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
+        round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
+        (round.ballot, round.admission) = (nil, .ordinary)
+        if round.usesChunks { round.chunkState = [] }
+    }
+}

@@ -1,0 +1,81 @@
+import GrepvineDistCore
+package import GrepvineStorage
+
+/// The proposer's command queues by key, and the list of those that may start a round.
+package struct CommandQueues {
+    private let seed: UInt64
+    private var index = SlotIndex()
+    /// The queues by their slot in `index`, including those that are not in use.
+    private var slots: [CommandQueue] = []
+    /// The slots of the queues that may start a round, oldest first.
+    private var ready = ReplicaPrefetchBatch()
+    private var spareBatch = ReplicaPrefetchBatch()
+
+    init(seed: UInt64) { self.seed = seed }
+
+    var all: [CommandQueue] { slots.filter { !$0.key.bytes.isEmpty } }
+
+    subscript(key: Key) -> CommandQueue? {
+        index.slot(of: hash(of: key)) { slots[$0].key == key }.map { slots[$0] }
+    }
+
+    /// Adds a command to its key's queue, which is created if necessary.
+    mutating func append(_ command: QueuedCommand, on key: Key, _ store: borrowing RecordStore) {
+        let hash = hash(of: key)
+        let slot = index.slot(of: hash) { slots[$0].key == key } ?? insert(key, hash, store)
+        let queue = slots[slot]
+        queue.waiting.append(command)
+        markReady(queue)
+    }
+
+    /// Continues with the queue's waiting commands after a round, or removes it if it has none.
+    mutating func advance(_ queue: CommandQueue) {
+        guard queue.waiting.isEmpty else { return markReady(queue) }
+        index.remove(hash(of: queue.key), slot: queue.slot)
+        queue.reset(to: Key([]), queue.hash)
+    }
+
+    /// Schedules the queue's next round, unless it has one in flight or is backing off.
+    mutating func markReady(_ queue: CommandQueue) {
+        guard !queue.isReady, queue.round == nil, !queue.isBackingOff else { return }
+        queue.isReady = true
+        ready.append(UInt64(queue.slot), RecordStore.Prefetch(queue.hash, for: .write))
+    }
+
+    package var hasReady: Bool { !ready.indices.isEmpty }
+
+    /// Empties the list of ready queues. The caller gets each of them with `queue(_:of:_:)`, and
+    /// then passes the list to `recycle`.
+    package mutating func takeReady() -> ReplicaPrefetchBatch {
+        var batch = spareBatch.take()
+        swap(&batch, &ready)
+        return batch
+    }
+
+    /// Returns one of the ready queues, and prefetches the records of the following ones.
+    package func queue(
+        _ position: Int, of batch: ReplicaPrefetchBatch, _ store: borrowing RecordStore
+    ) -> CommandQueue {
+        let queue = slots[Int(batch.item(position, in: store).id)]
+        queue.isReady = false
+        return queue
+    }
+
+    package mutating func recycle(_ batch: consuming ReplicaPrefetchBatch) { spareBatch = batch }
+
+    package mutating func releaseSpareCapacity() {
+        if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
+    }
+
+    private mutating func insert(
+        _ key: Key, _ indexKey: UInt64, _ store: borrowing RecordStore
+    ) -> Int {
+        let slot = index.insert(indexKey)
+        if slot == slots.count { slots.append(CommandQueue(slot: slot)) }
+        let hash = key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
+        slots[slot].reset(to: key, hash)
+        return slot
+    }
+
+    private func hash(of key: Key) -> UInt64 { FastHash.hash(key.bytes.span.bytes, seed: seed) }
+}

@@ -1,0 +1,98 @@
+package import GrepvineDistCore
+
+/// An atomic command that was forwarded to its proposer and awaits a reply.
+struct ForwardedCommand {
+    let requestID: UInt64
+    let command: AtomicCommand
+    let key: Key
+    let requester: QueuedCommand.Requester
+    let proposer: NodeID
+    let deadline: Instant
+    /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
+    let forwardedAt: HybridTimestamp
+    /// Whether the proposer was the key's only owner then, and so could apply the command alone.
+    let hadSingleOwner: Bool
+    /// When the command next needs attention if it has no reply.
+    fileprivate(set) var checkAt = Instant.distantFuture
+    /// Progress in asking the replicas whether the command was applied; set once the proposer is
+    /// presumed to have failed.
+    var recovery: PendingOutcomeRecovery?
+    /// The outcome is not reported as unknown before this time, as the proposer may only be busy.
+    var awaitsProposerUntil = Instant.start
+    /// Whether the proposer rejected the command without applying it, so that it can be forwarded
+    /// again.
+    var wasRejected = false
+}
+
+/// The commands that this node has forwarded, by request ID.
+///
+/// Nearly all of them get their reply long before their time is up, so they share one timer.
+package struct ForwardedCommands {
+    private var index = SlotIndex()
+    /// The commands by their slot in `index`.
+    private var slots: [ForwardedCommand?] = []
+    /// When `takeDue` must next be called.
+    private(set) var nextCheck = Instant.distantFuture
+
+    /// The shortest time between two scans for commands that are due.
+    private static let resolution = Duration.milliseconds(10)
+
+    package var count: Int { index.count }
+
+    var isEmpty: Bool { index.count == 0 }
+
+    /// Accesses a command in place. An assignment neither adds nor removes one.
+    subscript(id: UInt64) -> ForwardedCommand? {
+        _read {
+            if let slot = index.slot(of: id) { yield slots[slot] } else { yield nil }
+        }
+        _modify {
+            var missing: ForwardedCommand?
+            if let slot = index.slot(of: id) { yield &slots[slot] } else { yield &missing }
+        }
+    }
+
+    mutating func insert(_ command: consuming ForwardedCommand, checkAt time: Instant) {
+        let slot = index.insert(command.requestID)
+        if slot == slots.count { slots.append(nil) }
+        command.checkAt = time
+        slots[slot] = command
+        nextCheck = min(nextCheck, time)
+    }
+
+    mutating func remove(_ id: UInt64) -> ForwardedCommand? {
+        guard let slot = index.slot(of: id) else { return nil }
+        index.remove(id, slot: slot)
+        return slots[slot].take()
+    }
+
+    /// The IDs of the commands that were forwarded to `proposer`, ascending.
+    func ids(at proposer: NodeID) -> [UInt64] {
+        slots.compactMap { $0?.proposer == proposer ? $0?.requestID : nil }.sorted()
+    }
+
+    /// Makes a command due at `time`, unless it is due earlier.
+    mutating func check(_ id: UInt64, at time: Instant) {
+        guard let due = self[id]?.checkAt else { return }
+        self[id]?.checkAt = min(due, time)
+        nextCheck = min(nextCheck, time)
+    }
+
+    /// Returns the IDs of the commands that are due, ascending, and cancels their checks.
+    package mutating func takeDue(at now: Instant) -> [UInt64] {
+        guard nextCheck <= now else { return [] }
+        var (due, next): ([UInt64], Instant) = ([], .distantFuture)
+        for slot in slots.indices {
+            guard let time = slots[slot]?.checkAt, let id = slots[slot]?.requestID else { continue }
+            guard time <= now else {
+                next = min(next, time)
+                continue
+            }
+            slots[slot]?.checkAt = .distantFuture
+            due.append(id)
+        }
+        nextCheck = max(next, now + Self.resolution)
+        if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
+        return due.sorted()
+    }
+}

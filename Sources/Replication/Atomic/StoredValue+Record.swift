@@ -1,0 +1,20 @@
+package import GrepvineDataTypes
+package import GrepvineDistCore
+
+extension StoredValue {
+    package init(_ record: Record) {
+        self.init(recordBytes: record.value, record.contentType, recordExpiry: record.expiry)
+    }
+}
+
+extension Record {
+    /// Creates the record for a command's result, with the ballot as its version. A nil value gives
+    /// a tombstone.
+    init(_ key: Key, _ value: StoredValue?, _ ballot: Version) {
+        let contents = value?.recordContents
+        self.init(
+            key: key, version: ballot, kind: value == nil ? .tombstone : .value,
+            expiry: contents?.expiry, contentType: value?.contentType ?? .bytes,
+            value: contents?.bytes ?? [])
+    }
+}

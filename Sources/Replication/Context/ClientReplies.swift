@@ -1,0 +1,65 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Replies to clients that the runtime has not yet taken, and the state that keeps each
+/// connection's requests on the same key in order.
+package struct ClientReplies: ~Copyable {
+    /// Replies to fast-path reads and SETs.
+    package var fastPath = FastPathReplies()
+    /// Serialises a connection's requests on the same key; each reply releases the next request.
+    package var order = PerKeySequencer()
+    package var holds = ChunkedReadHolds()
+    package var budget = ReplyBudget()
+    package var components = ComponentReplies()
+    /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
+    /// runtime has taken the effects.
+    private var valueBytes = 0
+
+    /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when
+    /// this exceeds a limit (rule W6).
+    package func pendingBytes(hasEffects: Bool) -> Int {
+        (hasEffects ? valueBytes : 0) + fastPath.bytes
+    }
+
+    mutating func add(_ response: Response, to id: RequestID, in effects: inout [NodeEffect]) {
+        if id.keyOrderTicket != 0, !holds.hold(id, after: response) {
+            order.complete(id.keyOrderTicket, wrote: response.version)
+        }
+        var id = id
+        id.keyOrderTicket = 0
+        if effects.isEmpty { valueBytes = 0 }
+        let size = response.footprint
+        budget.release(id, replySize: size)
+        guard id.origin == .client else { return components.add(response, to: id) }
+        valueBytes += size ?? 0
+        effects.append(.reply(response, id))
+    }
+
+    /// Adds a fast-path reply without a value: a successful SET, or a read of a missing key.
+    mutating func add(fastPath kind: FastPathReplies.Kind, to id: RequestID, wrote: Version = .zero)
+    {
+        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
+        if id.origin == .ingest { return components.add(nil, to: id) }
+        budget.release(id, replySize: 0)
+        fastPath.append(kind, to: id)
+    }
+
+    /// Adds the fast-path reply to a read that found a value.
+    mutating func add(_ record: RecordView, to id: RequestID) {
+        if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
+        budget.release(id, replySize: record.valueLength)
+        fastPath.append(record, to: id)
+    }
+}
+
+extension Response {
+    /// The approximate memory that the response takes, in bytes; nil for a failure.
+    fileprivate var footprint: Int? {
+        switch self {
+        case .atomic(let reply, _): reply.footprint
+        case .failure: nil
+        default: valueBytes
+        }
+    }
+}

@@ -1,0 +1,153 @@
+package import GrepvineDistCore
+
+/// A notification or request from one component of a node to another, delivered by
+/// `Node.dispatchEvents`.
+package enum ComponentEvent {
+    // Events about replicas and peers.
+    /// The given owner may be missing writes in the partition.
+    case partitionDirty(Partition, at: NodeID)
+    /// The given owners missed a write that other owners accepted, and need hints.
+    indirect case writeMissed(PendingWrite, by: [NodeID])
+    /// The owner missed fast-path writes that reached their quorum. The records are concatenated.
+    indirect case writesMissed([UInt8], by: NodeID)
+    /// Several consecutive requests to the peer have timed out.
+    case peerUnresponsive(NodeID)
+    /// A connected peer has left the cluster, and no reply from it will arrive.
+    case peerDeleted(NodeID)
+    /// This node has lost data that it had acknowledged.
+    case dataLost
+    /// This node discarded its old records of a partition, because the other owners advanced the
+    /// purge horizon (the timestamp up to which tombstone GC blocks writes) without it.
+    case partitionReset(Partition)
+    /// The journal lacks changes of the partition: a page of a recovery or a move was merged, or
+    /// the other owners have purged deletes that this node may not have received.
+    case journalBypassed(Partition)
+    /// A FLUSHALL is now recorded in the checkpoint on disk, so a restart cannot restore the
+    /// flushed keys.
+    case flushPersisted(UInt64, for: NodeID)
+    /// The metadata that this node gossips about itself needs updating.
+    case metadataChanged
+
+    /// This node's part in a rebalance has advanced, and the other members should hear of it.
+    case transfersAdvanced
+    /// The topology register has decided on this topology.
+    indirect case topologyDecided(Topology)
+    /// The outcome of a change of users or tokens: the topology that has it, or a failure.
+    indirect case accountChangeDecided(UInt64, Response)
+    /// The node has learned that it has adopted the latest topology (rule M4).
+    case topologyVerified
+    /// A message that this node has sent to itself.
+    indirect case message(any DecodablePeerMessage, MessageEnvelope)
+    /// A message for this grep search could not be sent to the replica.
+    case searchSendFailed(UInt64)
+
+    // Events about individual keys.
+    /// Requests a quorum read.
+    indirect case read(QuorumReadRequest)
+    /// Requests replication of a record that already has a version.
+    indirect case write(PendingWrite)
+    /// Requests phase 2 of a Paxos round or transaction for one record.
+    case accept(AcceptRequest)
+    /// Requests that a mutation be assigned a version and replicated to the owners of its key.
+    indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
+    /// Requests that an expiry be changed by an atomic command.
+    indirect case changeExpiry(AtomicExpiryChange, deadline: Instant)
+    /// A read requested by another component has finished.
+    indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
+    /// A quorum has the version of the local copy with which the queue's round has started.
+    case localCopyConfirmed(CommandQueue)
+    /// A quorum has accepted the write of the queue's round on the fast path.
+    case roundAccepted(CommandQueue)
+    /// A write requested by another component, not directly by a client, has finished.
+    indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
+    /// A transaction cannot read the key until its value has been written under a new ballot.
+    case rewriteNeeded(Key)
+    /// A key is about to get a new version without a change of its value.
+    indirect case rewritten(version: Version, original: Version)
+    /// A key on which clients of this node are blocked was written.
+    case awaitedKeyWritten(KeyHash)
+    /// The transaction of a client with a cache is about to write these keys.
+    indirect case trackedWritesBegan([Key], session: UInt64)
+    indirect case trackedTransactionFinished(TrackedTransaction)
+    /// A transaction or script published a Pub/Sub message.
+    case publish([UInt8], to: [UInt8])
+    /// A transaction requests the subscriber counts of all nodes.
+    indirect case pollSubscribers(SubscribersQuery, transaction: UInt64)
+    /// The subscriber counts that a transaction requested, by channel or pattern.
+    indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: UInt64)
+}
+
+/// A quorum read on behalf of an atomic command, a transaction or a delete.
+package struct QuorumReadRequest {
+    let key: Key
+    let ballot: Version?
+    let purpose: PendingRead.Purpose
+    /// A version that some owner is known to store; the read must return at least this version.
+    let atLeast: Version
+    let deadline: Instant
+    /// The version of the local record, if the round of this queue has just read it. The read may
+    /// then end with `localCopyConfirmed` instead of returning the record.
+    var localCopy: (version: Version, queue: CommandQueue)?
+}
+
+/// The write of one record of an atomic command or transaction; see `NodeContext.write`.
+package final class AcceptRequest {
+    let record: Record
+    let purpose: PendingWrite.Purpose
+    let isSingleRecord: Bool
+    let replies: [UInt8]
+    let admission: WriteAdmission
+    let level: Consistency
+    let reservedOn: [NodeID]
+    let deltaBase: Key
+
+    init(
+        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool,
+        replies: [UInt8], admission: WriteAdmission, level: Consistency = .quorum,
+        reservedOn: [NodeID] = [], base: Key? = nil
+    ) {
+        (self.record, self.purpose, self.isSingleRecord) = (record, purpose, isSingleRecord)
+        (self.replies, self.admission, self.level) = (replies, admission, level)
+        (self.reservedOn, deltaBase) = (reservedOn, base ?? record.key)
+    }
+}
+
+extension NodeContext {
+    /// Starts a quorum read for an atomic command or transaction.
+    ///
+    /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
+    ///   (rule C2).
+    mutating func read(
+        _ key: Key, under ballot: Version?, for purpose: PendingRead.Purpose,
+        atLeast: Version = .zero, until deadline: Instant
+    ) {
+        events.append(
+            .read(
+                QuorumReadRequest(
+                    key: key, ballot: ballot, purpose: purpose, atLeast: atLeast,
+                    deadline: deadline)))
+    }
+
+    /// Replicates the result of an atomic command or transaction to all owners (Paxos phase 2). The
+    /// record's version is the ballot.
+    ///
+    /// A single record is applied to the local store last. If another proposer has preempted the
+    /// write, one rejection then suffices to retry safely, even while a third owner is down.
+    ///
+    /// - Parameters:
+    ///   - isSingleRecord: Whether the record is valid without any other record being written.
+    ///   - replies: Encoded replies to forwarded commands; see `ForwardedReplyCodec`.
+    ///   - reservedOn: The nodes on which a transaction has reserved the memory for the record.
+    ///   - base: The key of the record that this one was derived from, if not its own key.
+    mutating func write(
+        _ record: Record, for purpose: PendingWrite.Purpose, isSingleRecord: Bool = false,
+        replies: [UInt8] = [], admission: WriteAdmission = .ordinary,
+        level: Consistency = .quorum, reservedOn: [NodeID] = [], base: Key? = nil
+    ) {
+        events.append(
+            .accept(
+                AcceptRequest(
+                    record, for: purpose, isSingleRecord: isSingleRecord, replies: replies,
+                    admission: admission, level: level, reservedOn: reservedOn, base: base)))
+    }
+}

@@ -1,0 +1,177 @@
+package import GrepvineDistCore
+import GrepvineGossip
+import GrepvineTransport
+
+/// Peer lookup, messaging and latency tracking for all components.
+extension NodeContext {
+    package func isOwner(of partition: Partition) -> Bool { routes.isLocallyOwned(partition) }
+
+    /// Whether this node owns the partition and is not the destination of its move, so that it may
+    /// answer alone.
+    package func isEstablishedOwner(of partition: Partition) -> Bool {
+        isOwner(of: partition) && topology?.move(of: partition)?.destination != id
+    }
+
+    /// Whether requests for the partition need a joint quorum (rule M2).
+    func isJoint(_ partition: Partition) -> Bool { topology?.isJoint(partition) ?? false }
+
+    func quorumRule(of partition: Partition) -> QuorumRule {
+        topology?.quorumRule(of: partition) ?? .majority
+    }
+
+    /// Whether a request that was routed in `epoch` went to the owners that this node knows for the
+    /// partition (rule M1). A node that is behind the sender cannot tell.
+    package func admits(epoch: UInt64, for partition: Partition) -> Bool {
+        epoch == self.epoch || configuration.plantedBug == .uncheckedEpochs
+            || epoch < self.epoch && epoch >= topology?.changedAt(partition) ?? 0
+    }
+
+    /// Whether a client that routed a request in `epoch` may coordinate it.
+    func admitsClient(epoch: UInt64, for partition: Partition) -> Bool {
+        admits(epoch: epoch, for: partition) && routes.ownerCount(of: partition) == minOwnerCount
+    }
+
+    /// Whether the node is a member, or gossip has shown that it supports this node's protocol.
+    package func sharesProtocol(with node: NodeID) -> Bool {
+        topology?.member(node) != nil
+            || gossip.member(node)?.metadata.protocols.overlaps(ProtocolVersion.supported) == true
+    }
+
+    package func isReachable(_ node: NodeID) -> Bool { node == id || peers.isReachable(node) }
+
+    package func name(of node: NodeID) -> String {
+        topology?.member(node)?.name ?? peers[node]?.name ?? node.short
+    }
+
+    /// Sends a message to a peer or to this node. A message to this node is delivered after the
+    /// sending component returns. Returns false if the message definitely will not be sent.
+    package mutating func send<Message: DecodablePeerMessage>(
+        _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil,
+        includesSendTime: Bool = false
+    ) -> Bool {
+        guard node == id else {
+            return send(
+                Message.kind, request, message.encoded(), to: node, deadline: deadline,
+                includesSendTime: includesSendTime)
+        }
+        let header = header(of: Message.kind, request: request)
+        events.append(
+            .message(message, MessageEnvelope(header: header, sender: id, deadline: deadline)))
+        return true
+    }
+
+    /// Appends an encoded message to the peer's outbox. Returns false if it definitely will not be
+    /// sent.
+    ///
+    /// - Parameter includesSendTime: Whether the header's clock must reflect the current time, so
+    ///   that the receiver can compute the frame's age.
+    package mutating func send(
+        _ kind: PeerMessageKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
+        deadline: Instant? = nil, includesSendTime: Bool = false
+    ) -> Bool {
+        guard let index = peers.position(of: peer),
+            peers.all[index].isConnected || peers.all[index].isDialingBack
+        else { return false }
+        let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
+        let timestamp =
+            includesSendTime ? max(clock.latest, HybridTimestamp(now.wall)) : clock.latest
+        let header = FrameHeader(
+            kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
+            clock: timestamp.rawValue, deadline: UInt32(clamping: remaining))
+        return peers.all[index].outbox.append(header, body)
+    }
+
+    /// The peer's index in the peer table, if forwarded commands and their replies may be sent to
+    /// it in batches.
+    func paxosBatchPeer(_ node: NodeID) -> Int? {
+        guard limits.allowsFastPath, let index = peers.position(of: node) else { return nil }
+        return peers.acceptsBatches(at: index) ? index : nil
+    }
+
+    /// Adds an item to a batch frame. Returns false if it definitely will not be sent.
+    func add(_ item: [UInt8], _ kind: PeerMessageKind, _ id: UInt64, toPeerAt index: Int) -> Bool {
+        item.withUnsafeBytes { peers.all[index].outbox.add(header(of: kind), kind, id, $0) }
+    }
+
+    /// Time since the last frame arrived from the peer.
+    package func timeSinceLastFrame(from peer: NodeID) -> Duration {
+        peers[peer].map { now.instant - $0.lastFrameAt } ?? .zero
+    }
+
+    /// The lowest reply latency among reachable peers, clamped to between 1 and 100 ms.
+    var nearestRoundTrip: Duration {
+        let nearest = peers.all.filter(\.isReachable).compactMap(\.health.latency).min()
+        return min(max(.milliseconds(1), nearest ?? .zero), .milliseconds(100))
+    }
+
+    /// Records the latency of a reply. Only requests that were not retransmitted give a valid
+    /// sample.
+    mutating func recordReply(from owner: NodeID, after time: Duration) {
+        guard let index = peers.position(of: owner) else { return }
+        peers.all[index].health.recordReply(after: time)
+        peers.all[index].roundTrips.record(time)
+    }
+
+    /// Records that a request to the owner timed out. Repeated timeouts open its circuit breaker
+    /// and alert the failure detector.
+    package mutating func recordTimeout(of owner: NodeID) {
+        guard let index = peers.position(of: owner), peers.all[index].isConnected,
+            peers.all[index].health.recordTimeout(at: now.instant)
+        else { return }
+        metrics.slowPeers += 1
+        warn(of: PeerWarningKey(peer: owner, name: "peer-slow"))
+        events.append(.peerUnresponsive(owner))
+    }
+
+    /// Whether several consecutive requests to the peer have timed out, so its next reply is not
+    /// worth waiting for.
+    package func isUnresponsive(_ node: NodeID) -> Bool {
+        peers[node]?.health.isAvoided(at: now.instant) ?? false
+    }
+
+    /// The sort key of a reachable peer for reads, lowest first. A peer in another zone ranks like
+    /// one that is 16 times slower. Zones are ignored with eviction, because the first owner has to
+    /// see which keys are read (rule E1). A suspected peer ranks after all others.
+    @inline(__always)
+    func readRank(ofPeer peer: Int) -> Int {
+        let isRemote = peers.all[peer].isInOtherZone && limits.eviction != .s3fifo
+        return peers.all[peer].health.rank(at: now.instant) + (isRemote ? 4 : 0)
+            + (peers.all[peer].liveness == .suspect ? 128 : 0)
+    }
+
+    /// Sorts owners in the order to contact them: this node, then reachable peers by health,
+    /// zone and latency, then unreachable peers.
+    func sortedByPreference(_ owners: [NodeID]) -> [NodeID] {
+        func rank(_ owner: NodeID) -> Int {
+            guard owner != id else { return -1 }
+            guard let peer = peers.position(of: owner), peers.all[peer].isReachable else {
+                return 1000
+            }
+            return readRank(ofPeer: peer)
+        }
+        return owners.enumerated().map { (rank($1), $0, $1) }.sorted { ($0.0, $0.1) < ($1.0, $1.1) }
+            .map(\.2)
+    }
+
+    /// Builds a frame header with the current topology epoch.
+    ///
+    /// - Parameter timestamp: The clock value to send; nil for the latest timestamp.
+    func header(of kind: PeerMessageKind, request: UInt64 = 0, timestamp: HybridTimestamp? = nil)
+        -> FrameHeader
+    {
+        FrameHeader(
+            kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
+            clock: (timestamp ?? clock.latest).rawValue)
+    }
+
+    /// Counts and logs an invalid frame. The caller closes the connection.
+    package mutating func record(invalidFrame reason: String, from address: String) {
+        metrics.invalidFrames += 1
+        log(.warning, "invalid-frame", ["address": .text(address), "reason": .text(reason)])
+    }
+
+    /// Whether messages that can be postponed may be sent to the node, which may be this one.
+    package func hasCapacity(toSendTo node: NodeID) -> Bool {
+        node == id || peers[node]?.outbox.hasCapacity == true
+    }
+}

@@ -1,0 +1,61 @@
+package import GrepvineDistCore
+
+/// The pending timers of all components of a node.
+package struct Timers {
+    private var coarse: TimerWheel<TimerEvent>
+    /// Wheel with 1 ms ticks, for short delays that the 10 ms ticks of `coarse` would inflate.
+    private var fine: TimerWheel<TimerEvent>
+
+    init(now: Instant) {
+        coarse = TimerWheel(startingAt: now)
+        fine = TimerWheel(startingAt: now, tick: .milliseconds(1))
+    }
+
+    /// When the earliest timer fires.
+    package var next: Instant {
+        min(coarse.nextDeadline ?? .distantFuture, fine.nextDeadline ?? .distantFuture)
+    }
+
+    package mutating func add(_ event: TimerEvent, due: Instant) {
+        coarse.add(event, deadline: due)
+    }
+
+    /// Adds a timer, with millisecond resolution if the delay is shorter than a second.
+    mutating func add(_ event: TimerEvent, after delay: Duration, now: Instant) {
+        if delay < .seconds(1) {
+            fine.add(event, deadline: now + delay)
+        } else {
+            coarse.add(event, deadline: now + delay)
+        }
+    }
+
+    package mutating func takeDue(at now: Instant) -> [TimerEvent] {
+        fine.popExpired(until: now) + coarse.popExpired(until: now)
+    }
+}
+
+/// Identifies the work to resume when a timer fires. Timers are never cancelled, so that work may
+/// already have finished.
+package enum TimerEvent {
+    case write(UInt64)
+    case read(UInt64)
+    /// Resends a write to the replicas that rejected it because of a Paxos promise, which may have
+    /// ended by now.
+    case writeRetry(UInt64)
+    /// Retries the atomic commands on a key after they were preempted.
+    case atomicCommandRetry(Key)
+    /// Restarts a transaction.
+    case transactionRetry(UInt64)
+    case flush(UInt64)
+    case pubSub(UInt64)
+    case pull(UInt64)
+    case fetch(AntiEntropyExchangeID)
+    case grepStream(UInt64)
+    case deferredSearch(UInt64)
+    case localSearch(UInt64)
+    case keyspaceQuery(UInt64)
+    case statusQuery(UInt64)
+    case keyring(UInt64)
+    case formation
+    case recovery
+}

@@ -1,0 +1,83 @@
+package import GrepvineDistCore
+
+/// State of a QUORUM write on the fast path (design decision 0040).
+package struct PendingFastWrite {
+    /// The operation that a write belongs to.
+    enum Role {
+        case set
+        /// A delete or SET whose version is above those that a quorum has returned.
+        case afterRead(existed: Bool)
+        /// Paxos phase 2. The purpose is in `WritePath.purposes` until the outcome is reported.
+        case accept(purpose: SlotArray<PendingWrite.Purpose>.Index)
+    }
+
+    var role = Role.set
+    let request: RequestID
+    package let version: Version
+    let hash: KeyHash
+    let startedAt: Instant
+    let deadline: Instant
+    /// Number of replicas of the key.
+    let owners: Int
+    /// This node's bit in `holders`, the bit set of replicas that have stored the record; 0 if this
+    /// node does not own the key.
+    private let localBit: UInt16
+    /// Whether the write is a Redis SET, whose reply can go through `FastPathReplies`.
+    let usesFastReply: Bool
+    /// The replicas that have stored the record, one bit per position in the owner list.
+    private var holders: UInt16 = 0
+    /// The lagging replicas to which the write was not sent, as a bit set like `holders`.
+    var skipped: UInt16 = 0
+    /// The relative expiry, if one was requested. It counts from the version's timestamp.
+    var ttl: Duration?
+    /// Whether the reply has been sent to the client.
+    private(set) var hasReplied = false
+
+    init(
+        _ request: RequestID, _ version: Version, _ hash: KeyHash, startedAt: Instant,
+        deadline: Instant, owners: Int, localIndex: Int?, usesFastReply: Bool
+    ) {
+        self.request = request
+        self.version = version
+        self.hash = hash
+        self.startedAt = startedAt
+        self.deadline = deadline
+        self.owners = owners
+        localBit = localIndex.map { 1 << UInt16($0) } ?? 0
+        self.usesFastReply = usesFastReply
+    }
+
+    /// Whether this node owns the key. If so, it stores the record last.
+    var isLocalOwner: Bool { localBit != 0 }
+
+    /// Number of replicas that must store the record before the client gets its reply.
+    var requiredAcks: Int { Consistency.quorum.required(of: owners) }
+
+    func isHeld(by ownerIndex: Int) -> Bool { holders >> UInt16(ownerIndex) & 1 == 1 }
+
+    func wasSkipped(_ ownerIndex: Int) -> Bool { skipped >> UInt16(ownerIndex) & 1 == 1 }
+
+    func awaitsAck(from ownerIndex: Int) -> Bool {
+        !isHeld(by: ownerIndex) && !wasSkipped(ownerIndex)
+    }
+
+    var hasSkippedOwners: Bool { skipped != 0 }
+
+    /// Whether the client has its reply, and every replica that was sent the record has stored it.
+    var isFinished: Bool { hasReplied && (holders | skipped).nonzeroBitCount == owners }
+
+    /// Records a replica's acknowledgement. Returns true if it completes the quorum, counting the
+    /// local write that is still to come if this node is an owner.
+    mutating func recordAck(from ownerIndex: Int) -> Bool {
+        guard !isHeld(by: ownerIndex) else { return false }
+        holders |= 1 << UInt16(ownerIndex)
+        return !hasReplied && holders.nonzeroBitCount == requiredAcks - (isLocalOwner ? 1 : 0)
+    }
+
+    /// Records that the client has its reply and that this node, if it is an owner, has stored the
+    /// record.
+    mutating func markReplied() {
+        holders |= localBit
+        hasReplied = true
+    }
+}

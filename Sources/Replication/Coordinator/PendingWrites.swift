@@ -1,0 +1,155 @@
+package import GrepvineDistCore
+import GrepvineTransport
+
+/// State of a write on the general path. It remains after the client's reply, while
+/// acknowledgements from the remaining replicas are expected.
+package struct PendingWrite {
+    /// The reason for a write, which determines how its outcome is handled.
+    package enum Purpose {
+        case client(RequestID, existed: Bool)
+        /// A client's retry under the version of an earlier attempt that may have been applied
+        /// (rule W4).
+        case retry(RequestID, existed: Bool)
+        case readRepair(ReadRepairID)
+        /// The accept phase of the current Paxos round of this queue.
+        case atomic(CommandQueue)
+        /// A new chunk, which must be stored before its collection references it. Carries the
+        /// chunk's key and the round's ballot.
+        case chunk(Key, Version)
+        /// The write of one of a transaction's keys, or of its commit record.
+        case transaction(UInt64)
+        /// A write that completes a committed transaction on behalf of its failed coordinator.
+        case transactionRecovery(CommitRecord.ID)
+        /// The deletion of an obsolete commit record or chunk. The outcome is ignored.
+        case cleanup
+    }
+
+    var coordinator: WriteCoordinator
+    /// The record in its storage encoding, with the version of the current attempt.
+    var record: [UInt8]
+    let partition: Partition
+    /// The relative expiry, if one was requested. It counts from the version's timestamp.
+    var ttl: Duration?
+    let purpose: Purpose
+    let deadline: Instant
+    /// When the attempt was sent, for latency samples; nil after a retransmission.
+    var startedAt: Instant?
+    var hasReplied = false
+    /// Whether the version was assigned when the write began. False for read repairs and expiry
+    /// changes, whose timestamps are old.
+    var hasFreshVersion = true
+    /// The Paxos ballot of the atomic command that issued the write. Promises made for this ballot
+    /// do not block the write (rule C2).
+    var ballot: Version?
+    /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
+    var isResendScheduled = false
+    /// Whether a quorum read is in flight to determine the write's outcome.
+    var isReadingOutcome = false
+    /// The encoded replies to the forwarded commands that produced the record, for the replicas'
+    /// `ReplyCache` (rule C6).
+    var forwardedReplies: [UInt8] = []
+    /// The owners that get the write only after an earlier owner has accepted it. A forwarded
+    /// command may have been revoked before they became owners (rule C6).
+    var withheldFrom: [NodeID] = []
+    var admission = WriteAdmission.ordinary
+    /// The nodes on which a transaction has reserved the memory for this write.
+    var reservedOn: [NodeID] = []
+    /// The request, if the write rewrites a value with a new expiry.
+    var expiryChange: ExpiryChange?
+    /// The span of a traced read repair, which ends with the outcome.
+    var span: OpenSpan?
+}
+
+extension PendingWrite {
+    func admission(on node: NodeID) -> WriteAdmission {
+        reservedOn.contains(node) ? .reserved : admission
+    }
+
+    /// Encodes the `write` message for a replica.
+    func messageBody(_ admission: WriteAdmission) -> [UInt8] {
+        var message = WriteMessage(expected: expected, ballot: ballot)
+        message.admission = admission
+        return message.encoded(with: record, replies: forwardedReplies)
+    }
+
+    /// Whether the write is a read repair, which copies an existing record to a stale replica.
+    var isRepair: Bool { if case .readRepair = purpose { true } else { false } }
+
+    /// The highest stored version that the write may replace; nil for no condition.
+    var expected: Version? { isRepair ? coordinator.version : nil }
+
+    fileprivate var awaitedBytes: Int { hasReplied ? 0 : record.count }
+}
+
+extension Dictionary {
+    /// Frees the storage left by a load spike, once the dictionary is empty.
+    mutating func releaseSpareCapacity() {
+        if isEmpty, capacity > 512 { self = [:] }
+    }
+}
+
+/// The general-path writes in flight, by attempt ID. Their number and total size are bounded
+/// (rule W6).
+package struct PendingWrites {
+    private var table: [UInt64: PendingWrite] = [:]
+    package private(set) var bytes = 0
+    /// Total size in bytes of the writes whose outcome has not been reported yet.
+    package private(set) var awaitedBytes = 0
+
+    package var count: Int { table.count }
+
+    func hasCapacity(for record: Int, _ limits: NodeLimits) -> Bool {
+        table.count < limits.maxPendingOperations && bytes + record <= limits.maxPendingBytes
+    }
+
+    mutating func releaseSpareCapacity() { table.releaseSpareCapacity() }
+
+    /// Whether the pending writes exceed half of their maximum number or half of their maximum
+    /// total size.
+    func isHalfFull(_ limits: NodeLimits) -> Bool {
+        table.count > limits.maxPendingOperations / 2 || bytes > limits.maxPendingBytes / 2
+    }
+
+    subscript(id: UInt64) -> PendingWrite? { table[id] }
+
+    mutating func insert(_ write: PendingWrite, _ id: UInt64) {
+        bytes += write.record.count
+        awaitedBytes += write.awaitedBytes
+        table[id] = write
+    }
+
+    mutating func remove(_ id: UInt64) -> PendingWrite? {
+        guard let write = table.removeValue(forKey: id) else { return nil }
+        bytes -= write.record.count
+        awaitedBytes -= write.awaitedBytes
+        return write
+    }
+
+    /// Mutates one write in place. Returns nil if the ID is unknown.
+    mutating func update<Result>(
+        _ id: UInt64, _ change: (inout PendingWrite) -> Result
+    ) -> Result? {
+        guard let index = table.index(forKey: id) else { return nil }
+        awaitedBytes -= table.values[index].awaitedBytes
+        defer { awaitedBytes += table.values[index].awaitedBytes }
+        return change(&table.values[index])
+    }
+
+    /// The lowest timestamp of a new write that a replica may still lack; tombstone GC must stay
+    /// below it. Read repairs and expiry changes are excluded: they carry old timestamps, and if GC
+    /// has passed those, they are rejected or retried with a newer one.
+    package var lowestTimestamp: HybridTimestamp? {
+        var lowest: HybridTimestamp?
+        for write in table.values where write.hasFreshVersion {
+            let timestamp = write.coordinator.version.clock
+            lowest = min(lowest ?? timestamp, timestamp)
+        }
+        return lowest
+    }
+
+    /// Whether the outcome of any write has not been reported yet.
+    var hasWaitingClients: Bool { table.values.contains { !$0.hasReplied } }
+
+    /// The attempt IDs in ascending order, so that effects do not depend on hash order.
+    var ids: [UInt64] { table.keys.sorted() }
+}

@@ -1,0 +1,40 @@
+package import GrepvineDistCore
+import GrepvineStorage
+
+/// The reads with which clients' requests begin.
+extension ReadPath {
+    /// Reads the record that a set or delete will replace.
+    package mutating func read(
+        beforeWriting key: Key, level: Consistency, atLeast: Version?,
+        for purpose: PendingRead.Purpose, until end: Instant, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard level == .quorum else {
+            return read(
+                key, level: level, atLeast: atLeast, purpose: purpose, deadline: end, &context,
+                &replica)
+        }
+        let request = QuorumReadRequest(
+            key: key, ballot: nil, purpose: purpose, atLeast: atLeast ?? .zero, deadline: end)
+        read(request, &context, &replica)
+    }
+
+    /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
+    /// may have a newer value, and the size is guessed for keys that this node does not own.
+    /// Returns 0 for an owned key while the store has no large records, because the limit on the
+    /// number of requests then suffices.
+    package func expectedBytes(
+        _ key: UnsafeRawBufferPointer, _ hash: KeyHash, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Int {
+        if !replica.store.hasLargeRecords, context.isOwner(of: hash.partition) { return 0 }
+        if let record = replica.store.find(key, hash) { return record.valueLength }
+        return context.isOwner(of: hash.partition)
+            ? 0 : max(valueSizeEstimate, Self.minRemoteValueEstimate)
+    }
+
+    /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent
+    /// remote reads few enough that replicas can send the replies even if all values have the
+    /// maximum size.
+    private static let minRemoteValueEstimate = 128 << 10
+}

@@ -1,0 +1,135 @@
+package import GrepvineDistCore
+
+/// Process-level statistics supplied by the runtime. All are zero if the runtime supplies none.
+package struct ProcessMetrics: Sendable {
+    package var id: Int32 = 0
+    package var clientLimit = 0
+    /// Requests in the last full second.
+    package var requestsPerSecond: UInt64 = 0
+    package var receivedPerSecond: UInt64 = 0
+    package var sentPerSecond: UInt64 = 0
+    /// Bytes received on all connections since the start, as of the last second.
+    package var bytesReceived: UInt64 = 0
+    package var bytesSent: UInt64 = 0
+    /// Peak resident memory of the process.
+    package var peakResidentBytes = 0
+    /// CPU time since the start, in kernel mode and in user mode.
+    package var systemSeconds = 0.0
+    package var userSeconds = 0.0
+    /// The number of open file descriptors, and their limit; nil if unknown.
+    package var openDescriptors: Int?
+    package var maxDescriptors: Int?
+
+    package init() {}
+}
+
+/// Statistics of the write-ahead log files of a node with a data directory.
+package struct DiskMetrics: Sendable {
+    package var files: Int
+    package var bytes: Int
+    package var free: Int
+    /// Size in bytes of the largest file so far. With less free space than this, creating the next
+    /// file may fail.
+    package var largestFile: Int
+    package var written: UInt64
+    /// The duration of each fsync.
+    package var syncs: LatencyHistogram
+    /// The error that currently prevents creating a log file; nil if there is none.
+    package var fullReason: String?
+
+    package init(
+        files: Int, bytes: Int, free: Int, largestFile: Int, written: UInt64,
+        syncs: LatencyHistogram, fullReason: String? = nil
+    ) {
+        self.files = files
+        self.bytes = bytes
+        self.free = free
+        self.largestFile = largestFile
+        self.written = written
+        self.syncs = syncs
+        self.fullReason = fullReason
+    }
+}
+
+/// A node's counters since its start. Most gauges are not stored here but read from the node's
+/// state.
+package struct NodeMetrics: Sendable {
+    package var started = WallTime(milliseconds: 0)
+    /// Resident memory of the whole process in bytes, as of the last second.
+    package var residentBytes = 0
+    package var requests: UInt64 = 0
+    package var operations = OperationMetrics()
+    package var hits: UInt64 = 0
+    package var misses: UInt64 = 0
+    /// Records whose keys were read for KEYS, SCAN and similar commands.
+    package var listedRecords: UInt64 = 0
+    package var writes: UInt64 = 0
+    package var writeFailures: UInt64 = 0
+    package var readFailures: UInt64 = 0
+    package var timestampRetries: UInt64 = 0
+    package var atomicCommands: UInt64 = 0
+    /// Paxos rounds that were preempted by a higher ballot and had to be retried.
+    package var atomicCommandRetries: UInt64 = 0
+    /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
+    package var outcomesRecovered: UInt64 = 0
+    /// Attempts to release a Paxos promise on a key because its proposer appeared to have abandoned
+    /// the command.
+    package var abandonedPromises: UInt64 = 0
+    /// Transactions of other coordinators whose writes this node completed.
+    package var transactionsRecovered: UInt64 = 0
+    /// Transactions that shared the rounds of an earlier transaction on the same key.
+    package var transactionsGrouped: UInt64 = 0
+    package var versionsReused: UInt64 = 0
+    package var readRepairs: UInt64 = 0
+    package var readHedges: UInt64 = 0
+    package var readHedgesDenied: UInt64 = 0
+    package var overloaded: UInt64 = 0
+    package var frames: UInt64 = 0
+    package var invalidFrames: UInt64 = 0
+    package var slowPeers: UInt64 = 0
+    /// Records received through repair or recovery that were discarded because this node knows them
+    /// to be evicted.
+    package var evictedCopies: UInt64 = 0
+    package var recordsSynced: UInt64 = 0
+    package var syncBytes: UInt64 = 0
+    package var antiEntropy = AntiEntropyMetrics()
+    package var tombstoneGC = TombstoneGCMetrics()
+    package var grep = GrepMetrics()
+    package var rebalance = RebalanceMetrics()
+    package var access = AccessMetrics()
+    package var tracking = TrackingMetrics()
+    package var journal = JournalMetrics()
+    package var feed = FeedMetrics()
+    package var ingest = IngestMetrics()
+    package var http = HTTPMetrics()
+    package var httpKeys = HTTPKeyMetrics()
+    package var mcp = MCPMetrics()
+    /// Writes of the file that holds the node's identity and topology, and fsyncs of that file and
+    /// of its directory.
+    package var stateWrites: UInt64 = 0
+    package var stateSyncs: UInt64 = 0
+    /// Nil for a node without a data directory.
+    package var disk: DiskMetrics?
+    /// Cold values that were read from disk while a request waited.
+    package var coldReads: UInt64 = 0
+    /// Nil unless fault injection is enabled.
+    package var chaos: ChaosCounts?
+    /// Nil for a node without certificates.
+    package var tls: TLSMetrics?
+    /// Nil unless the node's spans are exported.
+    package var spanExport: SpanExportMetrics?
+    package var connections: UInt64 = 0
+    package var openConnections = 0
+    /// Open connections with other nodes.
+    package var peerConnections = 0
+    package var connectionsRejected: UInt64 = 0
+    package var connectionsDisconnected: UInt64 = 0
+    package var handshakesRejected: UInt64 = 0
+    package var process = ProcessMetrics()
+
+    package init() {}
+
+    mutating func count(write outcome: WriteCoordinator.Outcome) {
+        if case .written = outcome { writes += 1 } else { writeFailures += 1 }
+    }
+}

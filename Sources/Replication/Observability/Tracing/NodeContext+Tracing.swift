@@ -1,0 +1,123 @@
+package import GrepvineDistCore
+package import GrepvineTransport
+
+/// The current span, and the start of traces.
+extension NodeContext {
+    /// Makes the node record spans, which the runtime takes from `spans`.
+    ///
+    /// - Parameters:
+    ///   - seed: The seed for IDs and sampling. IDs reveal it, so it must not be the node's seed.
+    ///   - clock: The monotonic clock. Without it, spans have the times of the node's events.
+    package mutating func startTracing(seed: UInt64, clock: (@Sendable () -> Instant)? = nil) {
+        var random = SeededGenerator(seed: seed)
+        spans.enable(seed: random.next(), clock: clock)
+        sampler = TraceSampler(configuration.tracing, seed: random.next(), now: now.instant)
+    }
+
+    /// Makes a span the current one, and returns the previous one. The caller enters that again
+    /// when its work is done.
+    @inline(__always) @discardableResult
+    package mutating func enter(_ span: OpenSpan?) -> OpenSpan? {
+        span === currentSpan ? span : switchSpan(to: span)
+    }
+
+    /// Enters the span that has sent a request, if that still awaits a reply.
+    @inline(__always)
+    mutating func enter(callerOf id: CallID) -> OpenSpan? {
+        enter(spans.caller(of: id) ?? currentSpan)
+    }
+
+    /// Ends the batch frames, because a frame has only one context.
+    @inline(never)
+    mutating func switchSpan(to span: OpenSpan?) -> OpenSpan? {
+        spans.now = now.instant
+        for peer in peers.all {
+            peer.outbox.closeFrame()
+            peer.outbox.tracer = span.map {
+                FrameTracer(
+                    span: $0, recorder: spans, peer: peer.id, name: peer.name,
+                    address: peer.address, timeout: timeouts.operation)
+            }
+        }
+        defer { currentSpan = span }
+        return currentSpan
+    }
+
+    /// Returns whether to trace the request at which the `sampler`'s countdown has reached 0.
+    @inline(never)
+    package mutating func selectSample() -> Bool { sampler.select(now: now.instant) }
+
+    /// Starts the server span of a client's request. Returns nil if a limit has been reached.
+    ///
+    /// - Parameters:
+    ///   - name: A name from a fixed set, never a client's text.
+    ///   - remote: The client's sampled context; nil if the `sampler` has selected the request.
+    ///   - session: The connection. The span ends at the latest when that is closed.
+    package mutating func beginRequestSpan(
+        _ name: String, remote: TraceContext?, session: UInt64, numbers: Range<UInt64>
+    ) -> OpenSpan? {
+        guard admit(remote == nil ? .sampled : .client),
+            let span = spans.begin(name, .server, remote: remote)
+        else { return nil }
+        span.requestNumbers = numbers
+        spans.register(span, as: .request(session: session))
+        return span
+    }
+
+    /// Starts the span of a replica request from a client that coordinates its own quorums.
+    package mutating func beginReplicaSpan(_ header: FrameHeader, session: UInt64) -> OpenSpan? {
+        guard case .request(_, let method)? = PeerMessageKind(rawValue: header.kind)?.traceRole
+        else { return nil }
+        let span = beginRequestSpan(
+            method, remote: header.trace.ifValid, session: session, numbers: 0..<0)
+        span?.setMethod(method)
+        return span
+    }
+
+    /// Starts a trace of background work with a peer. Returns nil if a limit has been reached.
+    mutating func beginTrace(_ name: String, _ source: TraceSampler.Source, with peer: NodeID)
+        -> OpenSpan?
+    {
+        guard admit(source), let span = spans.begin(name, .internal, remote: nil) else {
+            return nil
+        }
+        span.set("grepvine.peer", self.name(of: peer))
+        return span
+    }
+
+    private mutating func admit(_ source: TraceSampler.Source) -> Bool {
+        guard spans.isEnabled else { return false }
+        spans.now = now.instant
+        let hasRoom = spans.openCount < SpanRecorder.maxOpenSpans
+        return sampler.admit(source, hasRoom: hasRoom, now: now.instant)
+    }
+
+    /// Ends the spans that are overdue, and logs failed and slow requests.
+    package mutating func tickSpans() {
+        spans.now = now.instant
+        spans.endOverdue()
+        if let span = spans.failedRequest.take() { log("request-failed", about: span) }
+        if let span = spans.slowRequest.take() { log("request-slow", about: span) }
+    }
+
+    private mutating func log(_ name: String, about span: OpenSpan) {
+        guard warnings.admits(name, now: now.instant) else { return }
+        var event = LogEvent(.info, name, ["operation": .text(span.record.name)])
+        if let code = span.record.errorType {
+            event.fields.append(.init(name: "code", value: .text(code)))
+        }
+        event.fields.append(
+            .init(name: "elapsed", value: .duration(span.record.end - span.record.start)))
+        effects.append(.log(event.traced(by: span)))
+    }
+}
+
+extension LogEvent {
+    /// Returns the event with the field `trace_id`, if there is a span.
+    func traced(by span: OpenSpan?) -> LogEvent {
+        guard let span else { return self }
+        var event = self
+        event.fields.append(Field(name: "trace_id", value: .text(span.traceID)))
+        return event
+    }
+}

@@ -1,0 +1,186 @@
+package import GrepvineDistCore
+import GrepvineTransport
+
+/// The open and finished spans of one node (design decision 0107). Nothing that the node decides
+/// depends on it, so it may read the runtime's clock.
+///
+/// A recorder that is not enabled keeps no finished spans. It still follows the traced frames of
+/// peers, which need their replies in frames of their own.
+package final class SpanRecorder {
+    /// The number of open spans at which no trace starts. Traces that have started may use twice as
+    /// many.
+    static let maxOpenSpans = 4096
+    /// The maximum number of finished spans that wait for the runtime.
+    static let maxFinishedSpans = 8192
+    /// The duration from which a traced request is logged as slow.
+    static let slowRequest = Duration.milliseconds(500)
+
+    // One thread uses a recorder, so the hot properties skip Swift's run-time exclusivity checks.
+    @exclusivity(unchecked) package private(set) var isEnabled = false
+    /// The time of a recent event, for deadlines.
+    package var now = Instant.start
+    private var clock: (@Sendable () -> Instant)?
+    private var random = SeededGenerator(seed: 0)
+
+    private(set) var open: [UInt64: OpenSpan] = [:]
+    /// The spans of clients' requests, by session.
+    @exclusivity(unchecked) private var requests: [UInt64: [OpenSpan]] = [:]
+    /// The spans of requests to peers. Those with one ID go to different peers.
+    @exclusivity(unchecked) private var calls: [CallID: [OpenSpan]] = [:]
+    @exclusivity(unchecked) private var served: [ServedID: OpenSpan] = [:]
+    @exclusivity(unchecked) private var finished: [SpanRecord] = []
+    /// The latest failed and the latest slow request, until they are logged.
+    var failedRequest: OpenSpan?
+    var slowRequest: OpenSpan?
+    /// The number of spans that were lost to `maxOpenSpans` or `maxFinishedSpans`.
+    package private(set) var overflows: UInt64 = 0
+
+    private struct ServedID: Hashable {
+        let call: CallID
+        let peer: NodeID
+    }
+
+    package var openCount: Int { open.count }
+    package var finishedCount: Int { finished.count }
+    package var hasCalls: Bool { !calls.isEmpty }
+
+    func enable(seed: UInt64, clock: (@Sendable () -> Instant)?) {
+        (isEnabled, random, self.clock) = (true, SeededGenerator(seed: seed), clock)
+    }
+
+    /// Starts the first span that this node records for a request, frame or background task.
+    ///
+    /// - Parameter remote: The context of the parent; nil to start a trace.
+    func begin(_ name: String, _ kind: GrepvineFinishedSpan.Kind, remote: TraceContext?)
+        -> OpenSpan?
+    {
+        let context = remote ?? TraceContext(traceHigh: nextID(), traceLow: nextID(), span: 0)
+        return begin(name, kind, in: context, parent: nil)
+    }
+
+    func begin(_ name: String, _ kind: GrepvineFinishedSpan.Kind, under span: OpenSpan) -> OpenSpan?
+    {
+        guard isEnabled, span.admitDescendant() else { return nil }
+        let parent = span.successor
+        return begin(name, kind, in: parent.record.context, parent: parent)
+    }
+
+    private func begin(
+        _ name: String, _ kind: GrepvineFinishedSpan.Kind, in context: TraceContext,
+        parent: OpenSpan?
+    ) -> OpenSpan? {
+        guard open.count < 2 * Self.maxOpenSpans else {
+            overflows += 1
+            return nil
+        }
+        var own = context
+        own.span = nextID()
+        var record = SpanRecord(
+            context: own, parent: context.span, name: name, kind: kind, start: clock?() ?? now)
+        record.attributes.reserveCapacity(6)
+        let span = OpenSpan(record, parent: parent, self)
+        open[own.span] = span
+        return span
+    }
+
+    private func nextID() -> UInt64 { max(1, random.next()) }
+
+    /// Adds a span to the lookup table of its role until it ends.
+    func register(_ span: OpenSpan, as role: OpenSpan.Role) {
+        span.role = role
+        switch role {
+        case .none: break
+        case .request(let session): requests[session, default: []].append(span)
+        case .call(let id, _): calls[id, default: []].append(span)
+        case .served(let id, let peer): served[ServedID(call: id, peer: peer)] = span
+        }
+    }
+
+    func finish(_ span: OpenSpan) {
+        forget(span)
+        guard isEnabled else { return }
+        span.record.end = clock?() ?? now
+        if span.isLogged {
+            if span.record.errorType != nil {
+                failedRequest = span
+            } else if span.record.end - span.record.start >= Self.slowRequest {
+                slowRequest = span
+            }
+        }
+        if finished.count < Self.maxFinishedSpans {
+            finished.append(span.record)
+        } else {
+            overflows += 1
+        }
+    }
+
+    private func forget(_ span: OpenSpan) {
+        open[span.record.context.span] = nil
+        switch span.role {
+        case .none: break
+        case .request(let session): Self.remove(span, session, from: &requests)
+        case .call(let id, _): Self.remove(span, id, from: &calls)
+        case .served(let id, let peer): served[ServedID(call: id, peer: peer)] = nil
+        }
+    }
+
+    private static func remove<ID>(_ span: OpenSpan, _ id: ID, from table: inout [ID: [OpenSpan]]) {
+        table[id]?.removeAll { $0 === span }
+        if table[id]?.isEmpty == true { table[id] = nil }
+    }
+
+    /// Removes and returns the finished spans.
+    package func takeFinished() -> [SpanRecord] {
+        defer { finished = [] }
+        return finished
+    }
+}
+
+/// Lookups. Each is one test while its table is empty.
+extension SpanRecorder {
+    /// Returns the span of the client's request to which a `RequestID` belongs.
+    @inline(__always)
+    package func span(of id: RequestID) -> OpenSpan? {
+        requests.isEmpty ? nil : findSpan(of: id)
+    }
+
+    @inline(never)
+    private func findSpan(of id: RequestID) -> OpenSpan? {
+        requests[id.session]?.first { $0.requestNumbers.contains(id.number) }
+    }
+
+    package func call(_ id: CallID, to peer: NodeID) -> OpenSpan? {
+        guard hasCalls else { return nil }
+        return calls[id]?.first { if case .call(_, peer) = $0.role { true } else { false } }
+    }
+
+    /// Returns the span on whose behalf a request that awaits a reply was sent.
+    func caller(of id: CallID) -> OpenSpan? { hasCalls ? calls[id]?.first?.parent : nil }
+
+    func served(_ id: CallID, for peer: NodeID) -> OpenSpan? {
+        served.isEmpty ? nil : served[ServedID(call: id, peer: peer)]
+    }
+}
+
+/// Termination of spans whose work does not complete.
+extension SpanRecorder {
+    package func sessionClosed(_ session: UInt64) {
+        for span in requests[session] ?? [] { span.end(.disconnected) }
+    }
+
+    package func linkDown(_ peer: NodeID) {
+        end(.disconnected) { if case .call(_, peer) = $0.role { true } else { false } }
+    }
+
+    func endOverdue() { end(.timedOut) { $0.deadline <= now } }
+
+    /// Ends all spans, because the node stops.
+    package func endAll() { end(.cancelled) { _ in true } }
+
+    private func end(_ error: Failure.Code, where condition: (OpenSpan) -> Bool) {
+        guard !open.isEmpty else { return }
+        for (_, span) in open.filter({ condition($0.value) }).sorted(by: { $0.key < $1.key }) {
+            span.end(error)
+        }
+    }
+}

@@ -1,0 +1,35 @@
+import GrepvineDistCore
+import GrepvineTransport
+
+/// Requests a peer's wall-clock time and cluster time.
+package struct ClockMessage: EmptyMessage {
+
+    package init() {}
+    package static let kind = PeerMessageKind.clock
+}
+
+/// Reply to `ClockMessage` with the sender's wall-clock time and, if it knows it, the cluster time.
+package struct ClockReplyMessage: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.clockReply
+
+    var reading: ClusterTime.ClockReading
+
+    private static let size = 24
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: Self.size)
+        body.write(UInt64(bitPattern: reading.wall.milliseconds))
+        body.write(UInt64(reading.clusterTime == nil ? 0 : 1))
+        body.write(UInt64(bitPattern: reading.clusterTime?.milliseconds ?? 0))
+        return body.bytes
+    }
+
+    init(_ reading: ClusterTime.ClockReading) { self.reading = reading }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        guard body.count >= Self.size, body.word(at: 8) <= 1 else { return nil }
+        let times = [0, 16].map { WallTime(milliseconds: Int64(bitPattern: body.word(at: $0))) }
+        reading = ClusterTime.ClockReading(
+            wall: times[0], clusterTime: body.word(at: 8) == 1 ? times[1] : nil)
+    }
+}

@@ -1,0 +1,181 @@
+package import GrepvineDistCore
+import GrepvineGossip
+
+/// Compares this node's wall clock with those of the other members.
+package struct ClockSkewMonitor {
+    var nextPoll = Instant.start
+    var nextWarning = Instant.start
+    /// Quiet peers are asked early until this time, because clients were active shortly before.
+    private var activeUntil = Instant.start
+    /// The most recent unanswered time requests to each peer. Replies are matched by request ID:
+    /// pairing a late reply with a newer request would understate the round trip and make a correct
+    /// clock look skewed.
+    var pending: [NodeID: [(number: UInt64, at: Instant)]] = [:]
+
+    package init() {}
+}
+
+/// Members follow the time of the majority, so the cluster tolerates a wrong clock (design decision
+/// 0031).
+extension ClockSkewMonitor {
+    /// Interval between time requests to each peer.
+    private static let pollInterval = Duration.seconds(1)
+    private static let maxPendingRequests = 8
+
+    /// Requests the time from all connected peers if the poll interval has elapsed.
+    package mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard nextPoll <= context.now.instant else { return }
+        nextPoll = context.now.instant + Self.pollInterval
+        context.time.members = context.topology?.members.count { $0.state != .joining } ?? 0
+        pending = pending.filter { context.peers[$0.key] != nil }
+        context.time.removePeers { context.peers[$0] == nil }
+        for peer in context.peers.all where peer.isConnected {
+            requestTime(from: peer.id, &context)
+        }
+        context.time.evaluate(at: context.now.instant)
+        if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
+        warnAboutSkew(&context)
+        renewBootEpoch(&context)
+    }
+
+    package mutating func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        requestTime(from: peer, &context)
+    }
+
+    mutating func requestTime(from peer: NodeID, _ context: inout NodeContext) {
+        let requestID = context.nextID()
+        pending[peer] =
+            (pending[peer] ?? []).suffix(Self.maxPendingRequests - 1) + [
+                (requestID, context.now.instant)
+            ]
+        _ = context.send(ClockMessage(), requestID, to: peer)
+    }
+
+    /// Whether a time request to the peer has been unanswered for longer than `duration`. This
+    /// detects a connection that is open but delivers nothing.
+    func isUnresponsive(_ peer: NodeID, for duration: Duration, now: Instant) -> Bool {
+        pending[peer]?.first.map { now - $0.at > duration } ?? false
+    }
+
+    /// Marks the peers that have stopped sending, so that requests avoid them long before gossip
+    /// declares them dead (rule S4). While clients are active, a quiet peer is asked early.
+    package mutating func detectSilentPeers(hasRequests: Bool, _ context: inout NodeContext) {
+        let now = context.now.instant
+        if hasRequests { activeUntil = now + .seconds(5) }
+        for index in context.peers.all.indices {
+            let peer = context.peers.all[index].id
+            let limit =
+                context.timeouts.retry / 2 + (context.gossip.member(peer)?.roundTrip ?? .zero)
+            let isQuiet =
+                context.peers.all[index].isConnected
+                && context.timeSinceLastFrame(from: peer) > limit
+            context.peers.all[index].health.isSilent =
+                isQuiet && isUnresponsive(peer, for: limit, now: now)
+            if isQuiet, now < activeUntil, pending[peer]?.isEmpty != false {
+                requestTime(from: peer, &context)
+            }
+        }
+    }
+
+    package mutating func onClock(_ request: UInt64, to peer: NodeID, _ context: inout NodeContext)
+    {
+        let message = ClockReplyMessage(context.time.reading(at: context.now.instant))
+        _ = context.send(message, request, to: peer)
+    }
+
+    package mutating func onClockReply(
+        _ message: ClockReplyMessage, to requestID: UInt64, timestamp: HybridTimestamp,
+        from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let index = self.pending[peer]?.firstIndex(where: { $0.number == requestID }),
+            let pending = self.pending[peer]?[index]
+        else { return }
+        self.pending[peer]?.removeFirst(index + 1)
+        context.recordAnswer(from: peer, sentAt: pending.at)
+        // A starting node also advances its hybrid logical clock to the peer's: if all wall clocks
+        // were once ahead, existing versions may be later than the cluster time.
+        if !context.time.isKnown, message.reading.clusterTime != nil {
+            context.clock.advance(timestamp)
+        }
+        context.time.recordReading(
+            message.reading, of: peer, sentAt: pending.at, at: context.now.instant)
+        if replica.endWaitForTime(context) { context.events.append(.metadataChanged) }
+    }
+
+    /// Logs a warning, at most once a minute, for each member whose clock skew exceeds the
+    /// tolerance.
+    private mutating func warnAboutSkew(_ context: inout NodeContext) {
+        guard nextWarning <= context.now.instant, context.time.isKnown else { return }
+        var skewed: [(name: String, error: Duration)] = []
+        if context.time.skew.exceedsClockTolerance {
+            skewed.append((context.configuration.name, context.time.skew))
+        }
+        for peer in context.peers.all {
+            guard let error = context.time.skew(of: peer.id), error.exceedsClockTolerance
+            else { continue }
+            skewed.append((peer.name, error))
+        }
+        guard !skewed.isEmpty else { return }
+        nextWarning = context.now.instant + .seconds(60)
+        for (name, error) in skewed {
+            context.log(
+                .warning, "clock-skew",
+                [
+                    "member": .text(name), "milliseconds": .count(Int(error.wholeMilliseconds)),
+                    "hint": .text(
+                        "this member's wall clock is "
+                            + (error > .zero ? "ahead of" : "behind")
+                            + " the cluster time, so it rejects writes; check its time"
+                            + " synchronisation (NTP)"),
+                ])
+        }
+    }
+
+    /// Replaces a boot epoch that lies too far in the future with the current time. Such an epoch
+    /// results from starting with a clock that was days ahead, and peers reject it.
+    private mutating func renewBootEpoch(_ context: inout NodeContext) {
+        guard context.bootEpoch > context.maxBootEpoch else { return }
+        let previous = context.bootEpoch
+        context.bootEpoch = UInt64(max(1, context.now.wall.milliseconds))
+        context.clock.update(origin: NodeContext.origin(context.id, context.bootEpoch))
+        context.persist()
+        context.log(
+            .warning, "boot-epoch-renewed",
+            [
+                "previous": .count(Int(clamping: previous)),
+                "bootEpoch": .count(Int(clamping: context.bootEpoch)),
+            ])
+        context.gossip.adopt(bootEpoch: context.bootEpoch, now: context.now.instant)
+    }
+}
+
+extension Duration {
+    /// Whether this clock offset, ahead or behind, exceeds the tolerance beyond which future
+    /// timestamps are rejected (rule V3).
+    var exceedsClockTolerance: Bool {
+        self > VersionClock.tolerance || self < .zero - VersionClock.tolerance
+    }
+
+    var magnitude: Duration { self < .zero ? .zero - self : self }
+}
+
+extension ClockSkewMonitor {
+    /// A warning about members that gossip reports as alive, but that this node has not heard from
+    /// for five seconds; nil if there are none.
+    package func connectivityWarning(_ context: borrowing NodeContext) -> String? {
+        let (now, threshold) = (context.now.instant, Duration.seconds(5))
+        let unreachable = context.peers.all.filter { peer in
+            guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {
+                return false
+            }
+            return peer.isConnected
+                ? isUnresponsive(peer.id, for: threshold, now: now)
+                    && !context.isDelivering(peer.id)
+                : now - peer.disconnectedAt > threshold
+        }
+        guard !unreachable.isEmpty else { return nil }
+        return "does not reach \(unreachable.map(\.name).shortList), although other members do:"
+            + " check the network between them before stopping another node"
+    }
+}

@@ -1,0 +1,178 @@
+package import GrepvineTransport
+
+/// Bounded send buffer of encoded frames for one peer (rule W6).
+package final class Outbox {
+    private let limit: Int
+    // An outbox is used by one thread, so these properties skip Swift's run-time exclusivity
+    // checks.
+    @exclusivity(unchecked) private var frames = IOBuffer()
+    /// Compresses frame bodies; nil if traffic to this peer is not compressed.
+    @exclusivity(unchecked) var compressor: BodyCompressor?
+    /// Set while the node has a current span.
+    @exclusivity(unchecked) var tracer: FrameTracer?
+    /// Total size in bytes of the compressed bodies, before and after compression.
+    package private(set) var compressed = (before: UInt64(0), after: UInt64(0))
+    /// Number of frames and batch items dropped because the buffer was full.
+    package private(set) var dropped: UInt64 = 0
+
+    /// The last frame, while items can still be added to it, and its start offset.
+    @exclusivity(unchecked) private var openFrame: (header: FrameHeader, mark: Int)?
+    /// The batch frames of other kinds that are filled at the same time, one for each kind in use.
+    @exclusivity(unchecked) private var sideFrames: [SideFrame] = []
+    /// The total size of the side frames that have items, with their headers.
+    @exclusivity(unchecked) private var sideBytes = 0
+
+    /// A batch frame that follows the open frame when that is closed.
+    private final class SideFrame {
+        @exclusivity(unchecked) var header: FrameHeader
+        @exclusivity(unchecked) var body = IOBuffer()
+
+        init(_ header: FrameHeader) { self.header = header }
+    }
+
+    init(limit: Int) { self.limit = limit }
+
+    /// Whether the connection is backed up with unsent data, in which case a retry would only
+    /// lengthen the queue.
+    @exclusivity(unchecked) package private(set) var isBlocked = false
+
+    package var isEmpty: Bool { frames.isEmpty }
+
+    package var count: Int { frames.count + sideBytes }
+
+    /// Whether the outbox is not blocked and less than half full.
+    var hasCapacity: Bool { !isBlocked && count < limit / 2 }
+
+    /// Appends an item (an ID and an optional payload) to the batch frame of its kind. Items of one
+    /// kind stay in order, and all of them precede the next frame that `append` adds.
+    ///
+    /// - Returns: False if the item does not fit, and is left to the request's retry.
+    @discardableResult
+    func add(
+        _ header: @autoclosure () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
+        _ payload: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0)
+    ) -> Bool {
+        guard count + FrameHeader.size + 8 + payload.count <= limit else {
+            dropped += 1
+            return false
+        }
+        if let openFrame, count - openFrame.mark > Self.maxBatchFrameSize { closeFrame() }
+        if openFrame == nil { openFrame = (stamp(header(), id), frames.beginFrame()) }
+        guard openFrame?.header.kind == kind.rawValue else {
+            addToSideFrame(header, kind, id, payload)
+            return true
+        }
+        frames.append(item: id, payload)
+        return true
+    }
+
+    private func addToSideFrame(
+        _ header: () -> FrameHeader, _ kind: PeerMessageKind, _ id: UInt64,
+        _ payload: UnsafeRawBufferPointer
+    ) {
+        let index = sideFrames.firstIndex { $0.header.kind == kind.rawValue } ?? sideFrames.count
+        if index == sideFrames.count { sideFrames.append(SideFrame(header())) }
+        let frame = sideFrames[index]
+        if frame.body.isEmpty {
+            frame.header = stamp(header(), id)
+            sideBytes += FrameHeader.size
+        }
+        frame.body.append(item: id, payload)
+        sideBytes += 8 + payload.count
+    }
+
+    private func stamp(_ header: FrameHeader, _ id: UInt64) -> FrameHeader {
+        tracer?.stamp(header, id) ?? header
+    }
+
+    /// Size in bytes above which the batch frames that are being filled take no more items.
+    private static let maxBatchFrameSize = 256 << 10
+
+    /// Ends the batch frames, so that further items get a new header.
+    package func closeFrame() {
+        guard let (header, mark) = openFrame else { return }
+        openFrame = nil
+        let size = frames.count - mark - FrameHeader.size
+        if compressor != nil, size >= BodyCompressor.threshold {
+            let body = Array(frames.readable[(mark + FrameHeader.size)...])
+            frames.truncate(to: mark)
+            body.withUnsafeBytes { appendFrame(header, $0) }
+        } else {
+            frames.endFrame(mark, header)
+        }
+        guard sideBytes > 0 else { return }
+        for frame in sideFrames where !frame.body.isEmpty {
+            appendFrame(frame.header, UnsafeRawBufferPointer(frame.body.readable))
+        }
+        removeSideItems()
+    }
+
+    private func removeSideItems() {
+        for frame in sideFrames {
+            frame.body.removeAll()
+            frame.body.shrink(keeping: 64 << 10)
+        }
+        sideBytes = 0
+    }
+
+    /// Appends a frame. Returns false if it does not fit, in which case it is definitely not sent.
+    func append(_ header: FrameHeader, _ body: [UInt8]) -> Bool {
+        closeFrame()
+        guard frames.count + FrameHeader.size + body.count <= limit else {
+            dropped += 1
+            return false
+        }
+        body.withUnsafeBytes { appendFrame(stamp(header, header.requestID), $0) }
+        return true
+    }
+
+    private func appendFrame(_ header: FrameHeader, _ body: UnsafeRawBufferPointer) {
+        guard let compressor, body.count >= BodyCompressor.threshold else {
+            return frames.appendFrame(header, body: body)
+        }
+        let start = frames.count
+        frames.appendFrame(header, body: body, compressor: compressor)
+        compressed.before += UInt64(body.count)
+        compressed.after += UInt64(frames.count - start - FrameHeader.size)
+    }
+
+    /// Records that the connection cannot take more data; frames stay buffered until the next
+    /// drain.
+    package func markBlocked() { isBlocked = true }
+
+    /// Passes the buffered bytes to `send` and empties the outbox.
+    package func drain(_ send: (UnsafeRawBufferPointer) -> Void) {
+        closeFrame()
+        isBlocked = false
+        send(UnsafeRawBufferPointer(frames.readable))
+        frames.removeAll()
+        frames.shrink(keeping: 1 << 20)
+    }
+
+    /// Moves the buffered bytes to the end of `output`, without copying if `output` is empty.
+    package func drain(into output: inout IOBuffer) {
+        guard output.isEmpty else { return drain { output.append($0) } }
+        closeFrame()
+        isBlocked = false
+        swap(&output, &frames)
+        frames.shrink(keeping: 1 << 20)
+    }
+
+    package func removeAll() {
+        openFrame = nil
+        isBlocked = false
+        frames.removeAll()
+        removeSideItems()
+    }
+}
+
+extension IOBuffer {
+    @inline(__always)
+    fileprivate mutating func append(item id: UInt64, _ payload: UnsafeRawBufferPointer) {
+        let start = prepare(8 + payload.count).baseAddress.unsafelyUnwrapped
+        start.storeBytes(of: id.littleEndian, as: UInt64.self)
+        UnsafeMutableRawBufferPointer(start: start + 8, count: payload.count).copyMemory(
+            from: payload)
+        commit(8 + payload.count)
+    }
+}

@@ -1,0 +1,145 @@
+/// The type of a message between nodes. The raw values are part of the wire format and are never
+/// reused. Each item of a batch starts with its 8-byte request ID (design decision 0040).
+package enum PeerMessageKind: UInt8, CaseIterable {
+    case write = 32
+    case writeReply = 33
+    case read = 34
+    case readReply = 35
+    case topologyPull = 36
+    case topology = 37
+    /// Reports that the sender is in the middle of receiving a frame.
+    case partialFrame = 39
+    /// Anti-entropy: owners compare the Merkle trees of the partitions that they share.
+    case merkleCompare = 40
+    case merkleCompareReply = 41
+    /// Recovery: requests one page of a partition's records.
+    case pull = 42
+    case pullReply = 43
+    /// Anti-entropy: summarises the entries of differing partitions, as coded symbols or a list.
+    case sketch = 44
+    case sketchReply = 45
+    /// Anti-entropy: requests records that the sender lacks. (`offer` lists records that the
+    /// receiver lacks.)
+    case fetch = 46
+    case fetchReply = 47
+    case grepOpen = 48
+    case grepNext = 49
+    case grepCancel = 50
+    case grepBatch = 51
+    /// DBSIZE and SCAN: requests a key count or one page of keys.
+    case keys = 52
+    case keysReply = 53
+    /// Key rotation: the IDs of a node's gossip keys (`keyringState`), or its encrypted keyring
+    /// (`keyringOffer`), a `KeyringEnvelope` that only the runtime can decrypt.
+    case keyringState = 56
+    case keyringOffer = 57
+    /// A `GossipStreamMessage`: membership traffic sent over TCP.
+    case membership = 58
+    case offer = 59
+    /// Requests a coordinator's watermark, the timestamp below which none of its writes is in
+    /// flight.
+    case watermark = 60
+    case watermarkReply = 61
+    /// Tombstone GC: the steps in which owners agree on a timestamp up to which tombstones
+    /// may be purged.
+    case horizonPropose = 62
+    case horizonAck = 63
+    case horizonSynced = 124
+    case horizonStable = 64
+    /// Reports the versions that an owner has evicted, as a sequence of `PeerEvictionNotice`s.
+    case evict = 65
+    /// Notifies an owner that it may have missed writes.
+    case behind = 66
+    /// Requests a member's wall-clock time.
+    case clock = 67
+    case clockReply = 68
+    /// Paxos phase 1: the prepare request, its rejection, and the release of a promise when nothing
+    /// is written.
+    case prepare = 69
+    case prepareRejected = 70
+    case promiseRelease = 71
+    /// Forwards an atomic command to the proposer for its key, which returns the client's reply.
+    case forward = 72
+    case forwardReply = 73
+    /// FLUSHALL: deletes all records up to a timestamp.
+    case flush = 74
+    case flushReply = 75
+    /// A Pub/Sub message, and the number of subscribers that received it.
+    case publish = 76
+    case publishReply = 77
+    /// A batch of fast-path writes in their storage encoding, and the IDs of the accepted ones.
+    case writeBatch = 78
+    case writeBatchReply = 79
+    /// A batch of fast-path requests for the versions of length-prefixed keys, and 16 bytes each.
+    case versionBatch = 80
+    case versionBatchReply = 81
+    /// PUBSUB: requests a node's subscriber counts for channels or patterns.
+    case subscribers = 82
+    case subscribersReply = 83
+    /// A batch of fast-path requests for the values of length-prefixed keys, and the records found.
+    case readBatch = 84
+    case readBatchReply = 85
+    /// Outcome recovery: asks whether a forwarded command was applied before its proposer failed.
+    case outcomeQuery = 86
+    case outcomeReply = 87
+    /// A node's settings, state and progress marker.
+    case memberReport = 95
+    /// Requests the memory that a node has left for the writes of transactions.
+    case spaceQuery = 96
+    case spaceReply = 97
+    /// Reports that a large transaction is making progress and needs no recovery yet.
+    case transactionProgress = 98
+    /// Announces that a client is reading a collection, whose dropped chunks must be kept.
+    case chunksPinned = 99
+    /// A node's progress in a rebalance, and its use of memory or disk.
+    case rebalanceReport = 100
+    /// The topology register: a read, or phase 1 or 2 of Paxos on the next topology.
+    case registerRequest = 101
+    case registerReply = 102
+    /// The change feed: a subscription to an owner's journal, its flow control and its entries.
+    case journalSubscribe = 103
+    case journalCredit = 104
+    case journalCancel = 105
+    case journalBatch = 106
+    /// Requests an owner's state of some keys, and whether a reader has seen their entries.
+    case journalInspect = 107
+    case journalInspectReply = 108
+    /// Keeps a peer's journal active.
+    case journalActivation = 109
+    /// Requests the end of an owner's journal, and the evidence that can make it a witness.
+    case journalProbe = 118
+    case journalProbeReply = 119
+    /// Requests one of the reports that make up the status of a member.
+    case statusQuery = 110
+    case statusReply = 111
+    /// Announces an unfinished job, and the keys that were rewritten unchanged while it runs.
+    case jobNotice = 112
+    /// Batches of Paxos phases 1 and 2. The replies are `versionBatchReply` and `writeBatchReply`.
+    case prepareBatch = 113
+    case acceptBatch = 114
+    /// A batch of forwarded atomic commands, and their replies. Each reply has a 4-byte length, and
+    /// is a `CompactReply` or encoded as in `forwardReply`.
+    case forwardBatch = 115
+    case forwardBatchReply = 116
+    /// Accepts whose values are differences from earlier records, and the request for a full one.
+    case deltaBatch = 120
+    case deltaBaseMissing = 121
+    /// Client-side caching: a node registers its clients' keys with an owner, which invalidates
+    /// them.
+    case track = 122
+    case invalidate = 123
+}
+
+extension PeerMessageKind {
+    /// Whether messages of this kind belong to a read or write, for which a client is usually
+    /// waiting.
+    package var isClientTraffic: Bool {
+        switch self {
+        case .writeBatch, .writeBatchReply, .versionBatch, .readBatch, .versionBatchReply,
+            .readBatchReply:
+            true
+        case .write, .deltaBatch, .writeReply, .read, .readReply, .prepareBatch, .acceptBatch: true
+        default: false
+        }
+    }
+}

@@ -1,0 +1,134 @@
+package import GrepvineDistCore
+
+/// The local replica's part in the moves of partitions (design decisions 0070 and 0071).
+///
+/// A partition that moves here is first copied while this node is only a learner. In the joint
+/// phase this node catches up with the old owners, and reports that once its copy is on disk.
+package struct LocalMoves {
+    /// The partitions whose next move has this node as its destination.
+    private(set) var learning = PartitionSet()
+    /// The partitions in `learning` that were copied in full from one owner.
+    package private(set) var copied = PartitionSet()
+    /// The joint partitions for which this node must catch up, and the sources that are done.
+    private(set) var catchingUp = PartitionSet()
+    private(set) var finishedSources: [Partition: [NodeID]] = [:]
+    /// The joint partitions that have caught up: not yet on disk, awaiting a checkpoint, and done.
+    private var unsynced = PartitionSet()
+    private var syncing: (sequence: UInt64, partitions: PartitionSet)?
+    private(set) var caughtUp = PartitionSet()
+    /// The joint partitions for which this node is a receiver.
+    private var receiving = PartitionSet()
+    /// For each joint partition, an upper bound on the ballots promised before the joint phase.
+    private var drainLimits: [Partition: HybridTimestamp] = [:]
+    private var historyStarts: [Partition: HybridTimestamp] = [:]
+    /// Until when purges wait in the partitions that a learner is copying from this node.
+    private var purgeDelays: [Partition: Instant] = [:]
+    /// The partitions whose records this node no longer needs.
+    private var obsolete: [Partition] = []
+
+    func isLearner(of partition: Partition) -> Bool { learning.contains(partition) }
+
+    func drainLimit(of partition: Partition) -> HybridTimestamp? { drainLimits[partition] }
+
+    /// The timestamp up to which a former owner may have accepted writes in this replica's place.
+    func historyStart(of partition: Partition) -> HybridTimestamp? {
+        historyStarts.isEmpty ? nil : historyStarts[partition]
+    }
+
+    /// Whether a purge of tombstones would make a learner start its copy again (rule T5).
+    package func delaysPurge(of partition: Partition, _ context: borrowing NodeContext) -> Bool {
+        guard !purgeDelays.isEmpty, let end = purgeDelays[partition] else { return false }
+        let learner = context.topology?.nextMove(of: partition)?.destination
+        return context.linkTime(of: learner ?? context.id) < end
+    }
+
+    mutating func delayPurge(of partition: Partition, until end: Instant) {
+        purgeDelays[partition] = end
+    }
+
+    package var dropCount: Int { obsolete.count }
+
+    /// Whether a completed catch-up is not on disk yet.
+    var awaitsCheckpoint: Bool { !unsynced.isEmpty || syncing != nil }
+
+    /// Applies the context's new topology.
+    ///
+    /// - Parameter old: The previous topology; nil for the first one of this boot.
+    mutating func adopt(_ new: Topology, after old: Topology?, _ context: borrowing NodeContext) {
+        learning = PartitionSet(
+            Partition.all.filter { new.nextMove(of: $0)?.destination == context.id })
+        copied = PartitionSet(copied.elements.filter(learning.contains))
+        for partition in Partition.all where new.changedAt(partition) >= (old?.epoch ?? 0) + 1 {
+            forgetCatchUp(of: partition)
+            receiving.remove(partition)
+            purgeDelays[partition] = nil
+            drainLimits[partition] = new.isJoint(partition) ? context.clock.latest : nil
+            if new.receivers(of: partition).contains(context.id) {
+                receiving.insert(partition)
+                catchingUp.insert(partition)
+            }
+            // Without a successor, the remaining owners stand for the one that is gone (rule M6).
+            guard let before = old?.establishedOwners(of: partition) else { continue }
+            let after = new.establishedOwners(of: partition)
+            if before.count(where: { !after.contains($0) })
+                > after.count(where: { !before.contains($0) })
+            {
+                historyStarts[partition] = context.clockForClients
+            }
+        }
+        guard context.configuration.plantedBug != .keptPartitions else { return }
+        obsolete = Partition.all.filter { !context.isOwner(of: $0) && !learning.contains($0) }
+    }
+
+    /// Discards the progress of a partition whose local records were lost.
+    mutating func restart(_ partition: Partition) {
+        copied.remove(partition)
+        forgetCatchUp(of: partition)
+        if receiving.contains(partition) { catchingUp.insert(partition) }
+    }
+
+    private mutating func forgetCatchUp(of partition: Partition) {
+        catchingUp.remove(partition)
+        finishedSources[partition] = nil
+        unsynced.remove(partition)
+        syncing?.partitions.remove(partition)
+        caughtUp.remove(partition)
+    }
+
+    mutating func recordCopy(of partition: Partition) {
+        if learning.contains(partition) { copied.insert(partition) }
+    }
+
+    mutating func recordCatchUp(of partition: Partition, with source: NodeID) {
+        if catchingUp.contains(partition) { finishedSources[partition, default: []].append(source) }
+    }
+
+    /// Records that enough sources are done.
+    ///
+    /// - Parameter clock: The node's latest timestamp, which is above those of all sources.
+    mutating func finishCatchUp(of partition: Partition, clock: HybridTimestamp) {
+        forgetCatchUp(of: partition)
+        unsynced.insert(partition)
+        historyStarts[partition] = max(clock, historyStarts[partition] ?? clock)
+    }
+
+    /// Whether `beginSync` has partitions to cover.
+    var needsSync: Bool { syncing == nil && !unsynced.isEmpty }
+
+    /// Waits for the checkpoint with this sequence number on behalf of the finished catch-ups.
+    mutating func beginSync(sequence: UInt64) {
+        (syncing, unsynced) = ((sequence, unsynced), PartitionSet())
+    }
+
+    /// Marks the catch-ups that are on disk as done. Returns whether there were any.
+    mutating func endSync(durableSequence: UInt64) -> Bool {
+        guard let (sequence, partitions) = syncing, sequence <= durableSequence else {
+            return false
+        }
+        caughtUp.formUnion(partitions)
+        syncing = nil
+        return true
+    }
+
+    mutating func takeObsoletePartition() -> Partition? { obsolete.popLast() }
+}

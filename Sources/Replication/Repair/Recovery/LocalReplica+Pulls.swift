@@ -1,0 +1,134 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// The source's side of copying a partition, for recovery or for a move.
+extension LocalReplica {
+    private static let recoveryPageBytes = 256 << 10
+
+    /// Serves one page of a partition. Returns the encoded reply, or nil if the peer must ask again
+    /// after its timeout.
+    package mutating func handlePull(
+        _ request: RecoveryPullMessage, epoch: UInt64, _ context: inout NodeContext
+    ) -> [UInt8]? {
+        let partition = request.partition
+        guard context.isOwner(of: partition), context.admits(epoch: epoch, for: partition) else {
+            return RecoveryPullReplyMessage(.notOwner, horizon: .none).encoded()
+        }
+        // Serve no page while a transaction on this partition is unresolved: the recovering peer
+        // has lost the transaction's locks (intents) and could miss its writes.
+        let (now, timeouts) = (context.now.instant, context.timeouts)
+        if request.purpose == .recovery,
+            promises.hasUnresolvedTransaction(
+                partition, after: now - timeouts.operation * 3, before: now - timeouts.retry * 2)
+        {
+            return nil
+        }
+        if request.purpose == .copy {
+            moves.delayPurge(of: partition, until: now + timeouts.retry * 10)
+        }
+        adoptHorizon(request.horizon, of: partition, &context)
+        var reply = RecoveryPullReplyMessage(
+            .page, isRecovering: state(of: partition, context).isRecovering,
+            horizon: horizons[partition])
+        reply.isServingClients = context.isServingClients
+        reply.withholdsRoots = !withheld.uncopiedOwners(of: partition, context).isEmpty
+        if request.cursor == 0, isDraining(for: request, context) {
+            reply.status = .draining
+        } else if request.cursor == 0, store.digest(of: partition) == request.digest {
+            (reply.status, reply.evictions) = (.equal, evictions(of: partition))
+        } else if request.fingerprints == nil {
+            reply.status = .differs
+        } else {
+            return page(for: request, reply, &context)
+        }
+        return reply.encoded()
+    }
+
+    /// Whether a proposer that prepared before the joint phase may still write (rule M3).
+    private func isDraining(for request: RecoveryPullMessage, _ context: borrowing NodeContext)
+        -> Bool
+    {
+        guard request.purpose == .catchUp, context.configuration.plantedBug != .undrainedPromises,
+            let limit = moves.drainLimit(of: request.partition)
+        else { return false }
+        return promises.hasPromise(in: request.partition, upTo: limit)
+    }
+
+    private mutating func page(
+        for request: RecoveryPullMessage, _ reply: RecoveryPullReplyMessage,
+        _ context: inout NodeContext
+    ) -> [UInt8] {
+        let (partition, limit) = (request.partition, pageBytes(for: request, context))
+        let known = Set(request.fingerprints ?? [])
+        func isKnown(_ record: RecordView) -> Bool {
+            !known.isEmpty && known.contains(RecoveryPullMessage.fingerprint(of: record))
+        }
+        if store.hasColdValues {
+            // Prefetch the page's cold values, so that the disk reads run in parallel.
+            var size = 0
+            _ = store.scan(from: request.cursor, in: partition) { record in
+                guard !isKnown(record) else { return true }
+                record.fetch()
+                size += record.size
+                return size < limit
+            }
+        }
+        var reply = reply
+        var (records, corrupt): ([UInt8], [Key]) = ([], [])
+        let listsSkippedKeys = store.hasEvicted
+        reply.next = store.scan(from: request.cursor, in: partition) { record in
+            if isKnown(record) {
+                if listsSkippedKeys {
+                    reply.skippedKeys.append(RecordStore.evictionKeyID(of: record.key))
+                }
+            } else if record.isFullRecordValid {
+                if records.isEmpty, known.isEmpty {
+                    records.reserveCapacity(
+                        min(limit, store.keys(in: partition) * record.size) + record.size)
+                }
+                records.append(contentsOf: record.encoded)
+            } else {
+                corrupt.append(Key(Array(record.key)))
+            }
+            return records.count + reply.skippedKeys.count * 8 < limit
+        }
+        dropCorrupt(corrupt, &context)
+        if request.purpose == .recovery {
+            context.metrics.syncBytes += UInt64(records.count)
+        } else {
+            context.metrics.rebalance.sentBytes += UInt64(records.count)
+            reply.isRecovering = state(of: partition, context).isRecovering
+        }
+        if reply.next == nil { reply.evictions = evictions(of: partition) }
+        return reply.encoded(with: records)
+    }
+
+    private func pageBytes(for request: RecoveryPullMessage, _ context: borrowing NodeContext)
+        -> Int
+    {
+        let usual =
+            request.purpose == .recovery
+            ? Self.recoveryPageBytes
+            : context.isServingClients
+                ? TransferPacer.limitsUnderLoad.pageBytes : TransferPacer.idlePageBytes
+        // Each request repeats the fingerprints, so keep a page several times as large as they are.
+        // The record that ends the page must still fit into the frame.
+        let most = context.clusterMaxValueSize > 8 << 20 ? 512 << 10 : 4 << 20
+        return max(usual, min(32 * (request.fingerprints?.count ?? 0), most))
+    }
+
+    private func evictions(of partition: Partition) -> EvictionList {
+        let history = store.evictions(of: partition)
+        return EvictionList(floor: history.floor, entries: history.entries)
+    }
+
+    /// The fingerprints of the partition's records, up to the number that a request can carry.
+    func fingerprints(of partition: Partition) -> [UInt64] {
+        var fingerprints: [UInt64] = []
+        store.forEachRecord(in: partition) {
+            fingerprints.append(RecoveryPullMessage.fingerprint(of: $0))
+        }
+        // The order of the records differs between processes.
+        return Array(fingerprints.sorted().prefix(RecoveryPullMessage.maxFingerprints))
+    }
+}

@@ -1,0 +1,99 @@
+package import GrepvineDistCore
+import GrepvineStorage
+
+/// `rebalanceReport`: a node's progress in receiving partitions, and the space that it has for
+/// more. A node sends it to its peers when it changes, and periodically while anything is moving.
+package struct RebalanceReport: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.rebalanceReport
+
+    /// Properties of the reporting node.
+    package struct Flags: OptionSet {
+        package let rawValue: UInt8
+
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+        /// The node is not a member, and asks to be admitted.
+        package static let wantsToJoin = Flags(rawValue: 1)
+        /// The node is receiving a partition, so that this report will change soon.
+        package static let isReceiving = Flags(rawValue: 2)
+        /// A transfer to the node has failed for lack of memory or disk space.
+        package static let isOutOfSpace = Flags(rawValue: 4)
+        /// The node can vote in the topology register.
+        package static let isVoter = Flags(rawValue: 8)
+    }
+
+    package var flags: Flags = []
+    /// The node's topology epoch, and the version of the cluster settings that it has applied.
+    package var epoch: UInt64 = 0
+    var settingsVersion: UInt64 = 0
+    /// The partitions that are ready for their joint phase, and those that are ready to leave it.
+    package var copied = PartitionSet()
+    package var caughtUp = PartitionSet()
+    /// The partitions in which the node has lost data that it has not recovered yet.
+    package var recovering = PartitionSet()
+    /// The size in bytes of the node's records and key index, and the most that it can hold. The
+    /// capacity is nil if there is no limit, or if the node evicts.
+    package var dataBytes = 0
+    package var capacityBytes: Int?
+    /// The bytes that the node has received for the current plan, or for the last one.
+    package var receivedBytes = 0
+
+    package init() {}
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 430)
+        body.write(flags.rawValue)
+        body.write(epoch)
+        body.write(settingsVersion)
+        for count in [dataBytes, capacityBytes ?? 0, receivedBytes] { body.write(UInt64(count)) }
+        copied.write(to: &body)
+        caughtUp.write(to: &body)
+        recovering.write(to: &body)
+        return body.bytes
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        func readCount() -> Int? { reader.readUInt64().map { Int(min($0, 1 << 48)) } }
+        guard let flags = reader.readUInt8(), let epoch = reader.readUInt64(),
+            let settingsVersion = reader.readUInt64(), let dataBytes = readCount(),
+            let capacity = readCount(), let receivedBytes = readCount(),
+            let copied = PartitionSet(reading: &reader),
+            let caughtUp = PartitionSet(reading: &reader),
+            let recovering = PartitionSet(reading: &reader)
+        else { return nil }
+        (self.flags, self.epoch, self.settingsVersion) = (
+            Flags(rawValue: flags), epoch, settingsVersion
+        )
+        (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
+        capacityBytes = capacity == 0 ? nil : capacity
+        (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
+    }
+}
+
+extension RebalanceReport {
+    /// Describes this node. `known` has the flags that neither the context nor the replica shows.
+    package init(
+        _ known: Flags, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        self.init()
+        flags = known
+        if replica.moves.awaitsCheckpoint { flags.insert(.isReceiving) }
+        if context.votes != nil { flags.insert(.isVoter) }
+        (epoch, settingsVersion) = (context.epoch, context.topology?.settings.version ?? 0)
+        (copied, caughtUp) = (replica.moves.copied, replica.moves.caughtUp)
+        if replica.recoveringCount > 0 {
+            recovering = PartitionSet(
+                Partition.all.filter { replica.partitions.isRecovering($0) })
+        }
+        dataBytes = replica.store.dataBytes
+        if context.limits.eviction == .noeviction {
+            capacityBytes =
+                replica.isPersistent
+                ? context.metrics.disk.map { [dataBytes] in dataBytes + $0.free }
+                : replica.store.maxUsedBytes
+        }
+        receivedBytes = Int(
+            context.metrics.rebalance.receivedBytes - context.metrics.rebalance.receivedBeforePlan)
+    }
+}

@@ -1,0 +1,444 @@
+package import GrepvineDistCore
+import GrepvineStorage
+
+/// Copies partitions from their other owners: those whose data this node has lost, and those that
+/// are moving to it.
+package struct ReplicaRecovery {
+    /// A partition to copy and the peer to copy it from.
+    struct PullTask: Hashable {
+        var partition: Partition
+        var peer: NodeID
+    }
+
+    /// When to retry the partitions that are still recovering.
+    var nextRetry = Instant.distantFuture
+    /// The time by which all operations involving this node's previous boot have ended. Until then,
+    /// a write acknowledged by that boot can still complete by reaching another owner late. Earlier
+    /// copies are kept, but only a copy started after this time proves that nothing is missing
+    /// (rule R5, design decision 0010).
+    let previousBootDeadline: Instant
+    /// Whether each peer was in sync at its first reply. Later replies do not show whether data
+    /// survived, because peers that all lost their data recover from each other.
+    private(set) var peerWasInSync: [NodeID: Bool] = [:]
+    private(set) var queue: [PullTask] = []
+    private var queued: Set<PullTask> = []
+    var active: [UInt64: PartitionPull] = [:]
+    private var windows = PullWindows()
+    /// The partitions whose latest recovery pull was rejected for lack of memory or disk space.
+    private var outOfSpace = PartitionSet()
+    package var moves = MovePulls()
+    /// No further partition is dropped before this time.
+    var nextDropAt = Instant.start
+
+    static let maxConcurrentPulls = 8
+    package static let spaceAdvice =
+        "out of memory or disk space; delete keys, or restart it with more space (--max-memory)"
+
+    /// - Parameter previousBootDeadline: the time by which all operations involving this node's
+    ///   previous boot have ended.
+    package init(previousBootDeadline: Instant) { self.previousBootDeadline = previousBootDeadline }
+
+    mutating func recordPeerState(_ peer: NodeID, isPeerInSync: Bool) {
+        if peerWasInSync[peer] == nil { peerWasInSync[peer] = isPeerInSync }
+    }
+
+    mutating func clearPeerStates() { peerWasInSync = [:] }
+
+    /// Queues a pull unless it is already queued or running. The queue is bounded by partitions ×
+    /// owners.
+    mutating func enqueue(_ partition: Partition, from peer: NodeID) {
+        let task = PullTask(partition: partition, peer: peer)
+        guard !active.values.contains(where: { $0.partition == partition && $0.peer == peer }),
+            queued.insert(task).inserted
+        else { return }
+        queue.append(task)
+    }
+
+    /// Removes and returns the next pull to start, unless the concurrency limit is reached.
+    mutating func dequeue() -> PullTask? {
+        guard !queue.isEmpty,
+            active.values.count(where: { $0.purpose == .recovery }) < Self.maxConcurrentPulls
+        else { return nil }
+        let busy = busySources
+        guard let index = queue.firstIndex(where: { !busy.contains($0.peer) }) else { return nil }
+        let task = queue.remove(at: index)
+        queued.remove(task)
+        return task
+    }
+
+    /// The sources that have as many pages in flight as their links can carry promptly.
+    var busySources: Set<NodeID> { windows.closed(pagesInFlight) }
+
+    private func pagesInFlight(from peer: NodeID) -> Int {
+        active.values.count { $0.peer == peer }
+    }
+
+    /// Whether a partition cannot finish its recovery for lack of memory or disk space.
+    package func lacksSpace(_ replica: borrowing LocalReplica) -> Bool {
+        replica.recoveringCount > 0
+            && outOfSpace.elements.contains { !replica.partitions.countsForQuorum($0) }
+    }
+
+    /// Cancels the copies of partitions whose owners have changed, or whose local records have just
+    /// been dropped together with the pages merged so far.
+    package mutating func cancelPulls(_ partitions: PartitionSet) {
+        removePulls { partition, _ in partitions.contains(partition) }
+    }
+
+    /// Removes all queued and running pulls from `peer`.
+    package mutating func linkDown(_ peer: NodeID) {
+        removePulls { $1 == peer }
+        windows.remove(peer)
+    }
+
+    private mutating func removePulls(where isRemoved: (Partition, NodeID) -> Bool) {
+        for task in queue where isRemoved(task.partition, task.peer) { queued.remove(task) }
+        queue.removeAll { isRemoved($0.partition, $0.peer) }
+        for pull in active.sorted(by: { $0.key < $1.key }).map(\.value) + moves.throttled
+        where isRemoved(pull.partition, pull.peer) {
+            pull.span?.end(.cancelled)
+        }
+        active = active.filter { !isRemoved($0.value.partition, $0.value.peer) }
+        moves.throttled.removeAll { isRemoved($0.partition, $0.peer) }
+    }
+
+    package var pendingCount: Int { queue.count + active.count + moves.throttled.count }
+}
+
+/// The recovery protocol: a node that has lost its data pulls each partition from the other owners,
+/// page by page (rule R5).
+extension ReplicaRecovery {
+    /// Starts recovery of all owned partitions. A partition counts towards no quorum until it has
+    /// recovered.
+    package mutating func start(_ context: inout NodeContext, _ replica: inout LocalReplica) {
+        guard let topology = context.topology else { return }
+        replica.partitions.beginRecovery(ofAllIn: topology, as: context.id)
+        for partition in Partition.all { replica.moves.restart(partition) }
+        clearPeerStates()
+        guard replica.recoveringCount > 0 else { return logRecoveryFinished(&context, replica) }
+        context.log(.info, "recovery-started", ["partitions": .count(replica.recoveringCount)])
+        resume(&context, replica)
+        context.events.append(.metadataChanged)
+    }
+
+    /// Starts recovery because a peer has seen a later state of this node than its log holds.
+    package mutating func startForOldCopy(
+        seenBy peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let hint =
+            "the data directory is an old copy; newer records will be recovered from other replicas"
+        let name = context.name(of: peer)
+        context.log(.error, "records-missing", ["seen-by": .text(name), "hint": .text(hint)])
+        replica.startHistoryAfterRestart(context)
+        start(&context, &replica)
+    }
+
+    /// Applies a new topology, and starts recovery if the node has lost data or gained partitions.
+    ///
+    /// - Parameter changed: The partitions whose owners differ from those in `old`.
+    package mutating func adopt(
+        _ new: Topology, after old: Topology?, changed: PartitionSet, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let wasLearning = replica.moves.learning
+        prepareStore(for: new, after: old, changed: changed, context, &replica)
+        replica.partitions.adopt(new, as: context.id, copied: replica.moves.copied)
+        replica.moves.adopt(new, after: old, context)
+        replica.endPromises(in: PartitionSet(Partition.all.filter { !context.isOwner(of: $0) }))
+        var cancelled = wasLearning
+        cancelled.subtract(replica.moves.learning)
+        cancelled.formUnion(changed)
+        cancelPulls(cancelled)
+        if new.plan == nil {
+            for pull in moves.throttled { pull.span?.end(.cancelled) }
+            moves = MovePulls()
+        }
+        if old == nil {
+            // The topology names a previous boot of this node, whose data is lost unless it was
+            // persisted (rule R5). That boot's epoch can be higher than ours if the wall clock was
+            // set back.
+            if new.member(context.id)?.bootEpoch != context.bootEpoch {
+                if replica.persistence.isIntact {
+                    replica.markAllBehind(context)
+                } else {
+                    start(&context, &replica)
+                }
+            }
+        }
+        for partition in replica.withheld.partitions {
+            replica.settleWithheldRecords(in: partition, &context)
+        }
+        if replica.recoveringCount == 0 { replica.withheld.stop() }
+        resume(&context, replica)
+        advanceMoves(&context, &replica)
+    }
+
+    package mutating func resume(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        guard replica.recoveringCount > 0 else { return }
+        nextRetry = min(nextRetry, context.now.instant + context.configuration.repair.interval)
+        // A partition copy completes the recovery only if it starts after `previousBootDeadline`,
+        // so try again at that time.
+        if context.now.instant < previousBootDeadline {
+            context.timers.add(.recovery, due: previousBootDeadline)
+        }
+        let linked = context.peers.all.filter(\.isConnected).map(\.id)
+        for exchange in replica.partitions.pendingCopies(limit: 4096, isReachable: linked.contains)
+        {
+            enqueue(exchange.partition, from: exchange.peer)
+        }
+        for partition in replica.withheld.partitions {
+            let owners = replica.withheld.uncopiedOwners(of: partition, context)
+            for owner in owners where linked.contains(owner) { enqueue(partition, from: owner) }
+        }
+        startPulls(&context, replica)
+    }
+
+    /// Retries the partitions that are still recovering.
+    mutating func retry(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        nextRetry =
+            replica.recoveringCount > 0
+            ? context.now.instant + context.configuration.repair.interval : .distantFuture
+        if replica.recoveringCount > 0 { context.events.append(.metadataChanged) }
+        resume(&context, replica)
+    }
+
+    package mutating func startPulls(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        while let task = dequeue() {
+            let pull = PartitionPull(task.partition, from: task.peer, for: .recovery, context)
+            requestPage(of: pull, &context, replica)
+        }
+    }
+
+    mutating func requestPage(
+        of pull: PartitionPull, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        var pull = pull
+        if pull.span == nil, pull.cursor == 0 {
+            pull.span = context.beginTrace(pull.purpose.spanName, .transfer, with: pull.peer)
+            pull.span?.set("grepvine.partition", Int(pull.partition.number))
+        }
+        let outer = context.enter(pull.span)
+        defer { context.enter(outer) }
+        let (id, digest) = (context.nextID(), replica.store.digest(of: pull.partition))
+        if digest == .empty, pull.fingerprints == nil { pull.fingerprints = [] }
+        pull.requestedAt = context.now.instant
+        active[id] = pull
+        context.timers.add(.pull(id), due: pull.requestedAt + context.timeouts.retry)
+        var message = RecoveryPullMessage(
+            partition: pull.partition, cursor: pull.cursor, digest: digest,
+            horizon: replica.horizons[pull.partition])
+        (message.purpose, message.fingerprints) = (pull.purpose, pull.fingerprints)
+        if pull.purpose != .recovery {
+            context.metrics.rebalance.fingerprintBytes += UInt64(
+                8 * (pull.fingerprints?.count ?? 0))
+        }
+        _ = context.send(message, id, to: pull.peer)
+    }
+
+    /// Requests the next page of a pull: at once for recovery, and within the rate limit for a
+    /// move.
+    private mutating func continuePull(
+        _ pull: PartitionPull, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard pull.purpose != .recovery else { return requestPage(of: pull, &context, replica) }
+        // A slow source sends one partition after the other, so that no copy stays idle for long.
+        let place =
+            windows.isLimited(pull.peer)
+            ? moves.throttled.count { $0.purpose == .catchUp } : moves.throttled.count
+        moves.throttled.insert(pull, at: pull.purpose == .catchUp ? 0 : place)
+        advanceMoves(&context, &replica)
+    }
+
+    /// Checks on a page that has not arrived. It is requested again only if the peer has answered a
+    /// later request, so that it cannot be in transit (rule A4). After a few attempts, or if the
+    /// link delivers nothing, the partition is left for later.
+    package mutating func handlePullTimeout(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var pull = active[id] else { return }
+        let isLost = context.hasAnswered(pull.peer, after: pull.requestedAt)
+        let deadline = pull.requestedAt + context.timeouts.operation
+        guard isLost || deadline <= context.linkTime(of: pull.peer) else {
+            return context.timers.add(.pull(id), due: context.now.instant + context.timeouts.retry)
+        }
+        active[id] = nil
+        guard isLost, pull.retriesLeft > 0 else {
+            if pull.purpose != .recovery { moves.avoidedSources.insert(pull.peer) }
+            return endPull(pull, isComplete: false, &context, &replica)
+        }
+        pull.retriesLeft -= 1
+        continuePull(pull, &context, &replica)
+    }
+
+    /// Merges a received page and requests the next. Merging is idempotent, so duplicate pages are
+    /// harmless.
+    package mutating func handlePullReply(
+        _ body: UnsafeRawBufferPointer, _ id: UInt64, from peer: NodeID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard active[id]?.peer == peer,
+            let (message, records) = RecoveryPullReplyMessage.decode(body),
+            var pull = active.removeValue(forKey: id)
+        else { return }
+        context.recordAnswer(from: peer, sentAt: pull.requestedAt)
+        windows.recordReply(to: pull, inFlight: pagesInFlight(from: peer) + 1, context)
+        pull.span?.add(records.count, to: "grepvine.received_bytes")
+        if pull.purpose != .recovery {
+            context.metrics.rebalance.receivedBytes += UInt64(records.count)
+            moves.pacer.recordReply(
+                bytes: records.count, charged: pull.chargedBytes,
+                isSourceBusy: message.isServingClients, context)
+            if message.isRecovering { moves.avoidedSources.insert(peer) }
+        } else if message.status == .notOwner {
+            nextRetry = min(nextRetry, context.now.instant + context.timeouts.retry)
+        } else {
+            recordPeerState(peer, isPeerInSync: !message.isRecovering)
+        }
+        // Adopting the peer's purge horizon can drop this node's records of the partition. The
+        // pages copied so far and the digest that was compared are then invalid, so start again.
+        guard message.status != .notOwner, message.status != .draining,
+            pull.purpose == .recovery || !message.isRecovering,
+            !replica.adoptHorizon(message.horizon, of: pull.partition, &context),
+            mergePage(records, of: message, &pull, &context, &replica)
+        else { return endPull(pull, isComplete: false, &context, &replica) }
+        if message.withholdsRoots { pull.mayLackRoots = true }
+        if message.status == .differs {
+            pull.fingerprints = replica.fingerprints(of: pull.partition)
+        }
+        if message.status == .differs || message.next != nil {
+            (pull.cursor, pull.retriesLeft) = (message.next ?? 0, 4)
+            return continuePull(pull, &context, &replica)
+        }
+        mergeEvictionHistory(message, &pull, &context, &replica)
+        if pull.isFullyMerged, pull.purpose == .recovery {
+            completePull(&pull, isPeerInSync: !message.isRecovering, &context, &replica)
+        }
+        endPull(pull, isComplete: pull.isFullyMerged, &context, &replica)
+    }
+
+    /// Merges the records of a page. Returns false if the pull cannot continue.
+    private mutating func mergePage(
+        _ records: UnsafeRawBufferPointer, of message: RecoveryPullReplyMessage,
+        _ pull: inout PartitionPull, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        let partition = pull.partition
+        // A catch-up is journaled, so that the journal's floor can stay at the end of the copy.
+        let journal = pull.purpose == .catchUp ? nil : replica.store.keyChanges.journal
+        journal?.isPaused = true
+        defer { journal?.isPaused = false }
+        if journal != nil { context.events.append(.journalBypassed(partition)) }
+        // The other owners may have accepted writes that this one refused, so its share can exceed
+        // its limit. Quorums depend on it, unlike on a node to which the partition is only moving.
+        let mayUseReserve =
+            (pull.purpose == .recovery || context.isEstablishedOwner(of: partition))
+            && context.configuration.plantedBug != .unreservedRecovery
+        guard
+            let merged = replica.mergeCopies(
+                records, from: HorizonList(partition, message.horizon), collectingKeyHashes: true,
+                admission: mayUseReserve ? .repair : .ordinary,
+                accepts: { $0 == partition }, &context)
+        else {
+            context.metrics.invalidFrames += 1
+            return false
+        }
+        pull.isFullyMerged = pull.isFullyMerged && merged.isComplete
+        pull.keyHashes += merged.keyHashes + message.skippedKeys
+        guard pull.purpose != .recovery else {
+            context.metrics.recordsSynced += UInt64(merged.accepted)
+            if merged.isFull {
+                outOfSpace.insert(partition)
+                // The chunks that withheld tombstones would delete may be what fills the store.
+                replica.withheld.stop()
+            }
+            return true
+        }
+        if !records.isEmpty { moves.isOutOfSpace = merged.isFull }
+        return !merged.isFull
+    }
+
+    private mutating func endPull(
+        _ pull: PartitionPull, isComplete: Bool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        pull.span?.end(isComplete ? nil : .unavailable)
+        startPulls(&context, replica)
+        guard pull.purpose == .recovery else {
+            return finishMovePull(pull, isComplete: isComplete, &context, &replica)
+        }
+        if isComplete { outOfSpace.remove(pull.partition) }
+        // Publish the number of partitions that are left for the next attempt.
+        if pendingCount == 0, replica.recoveringCount > 0 {
+            context.events.append(.metadataChanged)
+        }
+    }
+
+    /// Merges the peer's eviction history, which arrives with the last page.
+    private mutating func mergeEvictionHistory(
+        _ message: RecoveryPullReplyMessage, _ pull: inout PartitionPull,
+        _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard context.clock.observe(message.evictions.latest, at: context.now.wall) else {
+            pull.isFullyMerged = false
+            return
+        }
+        guard message.evictions.latest.rawValue > 0 else { return }
+        replica.mergeEvictionHistory(
+            message.evictions, of: pull.partition,
+            holding: message.status == .page ? Set(pull.keyHashes) : nil)
+    }
+
+    /// Records that all of the peer's records of a partition have been merged. A copy that started
+    /// while writes of this node's previous boot could still complete (before
+    /// `previousBootDeadline`), or before the topology was verified (rule M4), does not count and
+    /// must be repeated. Nor does a copy from a peer that withholds roots.
+    private mutating func completePull(
+        _ pull: inout PartitionPull, isPeerInSync: Bool, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard replica.recoveringCount > 0 else { return }
+        let earliestStart = max(previousBootDeadline, context.topologyVerifiedAt ?? .distantFuture)
+        if pull.startedAt < earliestStart {
+            if context.now.instant >= earliestStart { enqueue(pull.partition, from: pull.peer) }
+        } else if pull.mayLackRoots {
+            replica.partitions.recordIncompleteCopy(pull.partition, from: pull.peer)
+        } else {
+            replica.partitions.recordCopy(
+                pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
+            replica.partitions.recoveryWritesDeadline =
+                context.now.instant + context.timeouts.operation
+        }
+        if replica.settleWithheldRecords(in: pull.partition, &context) {
+            replica.withheld.recordCopy(of: pull.partition, from: pull.peer)
+        } else {
+            outOfSpace.insert(pull.partition)
+            pull.isFullyMerged = false
+        }
+        guard replica.recoveringCount == 0 else { return }
+        replica.withheld.stop()
+        logRecoveryFinished(&context, replica)
+        context.events.append(.metadataChanged)
+    }
+
+    /// Logs the end of recovery, as a warning if the data was lost because all owners of an
+    /// in-memory cluster restarted together.
+    private mutating func logRecoveryFinished(
+        _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let documents = LogValue.count(replica.store.statistics.liveKeys)
+        guard !replica.isPersistent, !peerWasInSync.values.contains(true) else {
+            return context.log(.info, "recovery-finished", ["documents": documents])
+        }
+        context.log(
+            .warning, "recovery-finished",
+            [
+                "documents": documents,
+                "hint": .text(
+                    "no other replica had the data: records are kept only in memory and"
+                        + " all replicas restarted together; restart nodes one at a time and"
+                        + " wait until each is ready"),
+            ])
+    }
+}

@@ -1,0 +1,172 @@
+package import GrepvineDistCore
+import GrepvineStorage
+package import GrepvineTransport
+
+/// A read or Paxos prepare that a replica has received but not yet answered.
+package struct DeferredRead {
+    let key: Key
+    let prepare: PaxosPrepareMessage?
+    package let wantsValue: Bool
+    /// The coordinator, which may be this node, and the ID of its read.
+    package let sender: NodeID
+    package let request: UInt64
+    /// The topology epoch in which the coordinator routed the read.
+    let epoch: UInt64
+    let arrivedAt: Instant
+    /// The key's promise when the read arrived.
+    let blockedBy: Version
+}
+
+/// The reads that wait for a key's promise to end (design decision 0064).
+///
+/// A plain read waits for a transaction, so that a client that has seen one of its writes sees the
+/// others. Prepares wait in ballot order, which serves the transactions of all nodes in turn.
+package struct DeferredReads {
+    private var plain: [KeyHash: [DeferredRead]] = [:]
+    private var prepares: [KeyHash: [DeferredRead]] = [:]
+
+    package var isEmpty: Bool { plain.isEmpty && prepares.isEmpty }
+
+    func firstPrepare(of hash: KeyHash) -> DeferredRead? { prepares[hash]?.first }
+
+    mutating func add(_ read: DeferredRead, _ hash: KeyHash) {
+        guard let ballot = read.prepare?.ballot else {
+            return plain[hash, default: []].append(read)
+        }
+        removePrepare(ballot, of: hash)
+        let position = prepares[hash]?.count { ($0.prepare?.ballot ?? .zero) < ballot } ?? 0
+        prepares[hash, default: []].insert(read, at: position)
+    }
+
+    mutating func removePrepare(_ ballot: Version, of hash: KeyHash) {
+        guard !prepares.isEmpty else { return }
+        _ = Self.remove(from: &prepares[hash]) { $0.prepare?.ballot == ballot }
+    }
+
+    /// Removes the plain reads that waited for another promise than the key's current one.
+    package mutating func removePlainReads(of hash: KeyHash, promised: Version?) -> [DeferredRead] {
+        Self.remove(from: &plain[hash]) { $0.blockedBy != promised }
+    }
+
+    /// Removes the reads that arrived before `time`, and returns them with the prepares last, in
+    /// ballot order.
+    mutating func removeAll(before time: Instant) -> [DeferredRead] {
+        var removed: [DeferredRead] = []
+        for hash in Set(plain.keys).union(prepares.keys) {
+            removed += Self.remove(from: &plain[hash]) { $0.arrivedAt < time }
+            removed += Self.remove(from: &prepares[hash]) { $0.arrivedAt < time }
+        }
+        return removed.sorted {
+            ($0.prepare?.ballot ?? .zero, $0.sender, $0.request)
+                < ($1.prepare?.ballot ?? .zero, $1.sender, $1.request)
+        }
+    }
+
+    private static func remove(
+        from reads: inout [DeferredRead]?, where isRemoved: (DeferredRead) -> Bool
+    ) -> [DeferredRead] {
+        let removed = reads?.filter(isRemoved) ?? []
+        reads?.removeAll(where: isRemoved)
+        if reads?.isEmpty == true { reads = nil }
+        return removed
+    }
+}
+
+extension LocalReplica {
+    /// Whether a transaction holds the key's promise, so that a plain read must wait.
+    @inline(__always)
+    func hasIntent(_ hash: KeyHash) -> Bool {
+        !promises.isEmpty && promises.transaction(of: hash) != nil
+    }
+
+    /// Queues a read or prepare that must wait for the key's promise to end. Returns false if the
+    /// caller must answer it now.
+    mutating func deferRead(
+        of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
+        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: borrowing NodeContext
+    ) -> Bool {
+        guard !promises.isEmpty, !context.isSoleOwner else { return false }
+        let hash = store.hash(of: key, partition: Slot(of: key.bytes).partition)
+        guard let promised = promises.ballot(of: hash) else { return false }
+        if let prepare {
+            guard mustWait(prepare, hash) else { return false }
+        } else {
+            guard hasIntent(hash) else { return false }
+        }
+        let read = DeferredRead(
+            key: Key(Array(key)), prepare: prepare, wantsValue: wantsValue, sender: sender,
+            request: request, epoch: epoch, arrivedAt: context.now.instant, blockedBy: promised)
+        deferredReads.add(read, hash)
+        return true
+    }
+
+    /// Whether a prepare waits for the key's current promise. Only the younger of two proposers
+    /// waits, and only if one of them is a transaction. Within a millisecond the first ballots
+    /// decide, because the ballots that two transactions take for their keys can interleave.
+    func mustWait(_ prepare: PaxosPrepareMessage, _ hash: KeyHash) -> Bool {
+        guard let held = promises.ballot(of: hash), held < prepare.ballot else { return false }
+        let holder = promises.transaction(of: hash)
+        guard holder != nil || prepare.transaction != nil else { return false }
+        return held.clock.wall < prepare.ballot.clock.wall
+            || (holder?.ballot ?? held) < (prepare.transaction?.ballot ?? prepare.ballot)
+    }
+
+    /// Sends another node the key's record, or the rejection of its prepare.
+    mutating func answerRead(
+        of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
+        _ request: UInt64, from sender: NodeID, epoch: UInt64, _ context: inout NodeContext
+    ) {
+        let partition = Slot(of: key.bytes).partition
+        guard context.admits(epoch: epoch, for: partition) else {
+            _ = context.send(ReadReplyMessage(nil), request, to: sender)
+            return
+        }
+        if let prepare, !handlePrepare(prepare, on: key, partition, &context) {
+            _ = context.send(PrepareRejectedMessage(), request, to: sender)
+            return
+        }
+        let reply = replicaRead(key, wantsValue: wantsValue, &context)
+        _ = context.send(.readReply, request, reply.body, to: sender)
+    }
+
+    /// Handles another node's read or prepare.
+    package mutating func receiveRead(
+        of key: UnsafeRawBufferPointer, prepare: PaxosPrepareMessage?, wantsValue: Bool,
+        _ envelope: MessageEnvelope, _ context: inout NodeContext
+    ) {
+        let (request, sender) = (envelope.request, envelope.sender)
+        guard
+            !deferRead(
+                of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
+                epoch: envelope.header.epoch, context)
+        else { return }
+        answerRead(
+            of: key, prepare: prepare, wantsValue: wantsValue, request, from: sender,
+            epoch: envelope.header.epoch, &context)
+    }
+
+    package mutating func answer(_ read: DeferredRead, _ context: inout NodeContext) {
+        read.key.bytes.withUnsafeBytes {
+            answerRead(
+                of: $0, prepare: read.prepare, wantsValue: read.wantsValue, read.request,
+                from: read.sender, epoch: read.epoch, &context)
+        }
+    }
+
+    /// Removes the key's first waiting prepare, if it need not wait any longer.
+    package mutating func takeReadyPrepare(of hash: KeyHash) -> DeferredRead? {
+        guard let read = deferredReads.firstPrepare(of: hash), let prepare = read.prepare,
+            !mustWait(prepare, hash)
+        else { return nil }
+        deferredReads.removePrepare(prepare.ballot, of: hash)
+        return read
+    }
+
+    /// Removes the reads that have waited too long. This breaks deadlocks between transactions, and
+    /// happens before the senders would suspect this node.
+    package mutating func takeOverdueReads(_ context: borrowing NodeContext) -> [DeferredRead] {
+        guard !deferredReads.isEmpty else { return [] }
+        let maxWait = min(context.timeouts.retry / 4, .milliseconds(125))
+        return deferredReads.removeAll(before: context.now.instant - maxWait)
+    }
+}

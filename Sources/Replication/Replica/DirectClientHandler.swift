@@ -1,0 +1,190 @@
+package import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+package import GrepvineTransport
+
+/// Serves replica reads and writes to clients that coordinate their own quorums (design decisions
+/// 0008 and 0053).
+package struct DirectClientHandler {
+    /// The result of handling one frame.
+    package enum Progress: Equatable {
+        case done
+        /// This many requests of the frame have been served. The rest wait until the client has
+        /// read its replies.
+        case paused(after: Int)
+        /// The frame is malformed, is not a replica read or write, or reads an internal key.
+        /// Nothing was written.
+        case invalid
+    }
+
+    /// Batches the replies to one frame; empty between calls.
+    private let outbox = Outbox(limit: .max)
+
+    package init() {}
+
+    /// Processing of a frame pauses after this many bytes of replies (rule W6).
+    private static let maxReplyBytes = 1 << 20
+
+    /// Executes the requests of a frame synchronously and appends the replies to `output`.
+    ///
+    /// - Parameter completed: how many of the frame's requests an earlier call served before it
+    ///   paused.
+    package func handle(
+        _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after completed: Int,
+        output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Progress {
+        context.observe(header.clock)
+        defer {
+            outbox.drain { output.append($0) }
+            replica.sendEvictionNotices(&context)
+        }
+        switch FrameKind(rawValue: header.kind) {
+        case .write:
+            guard
+                let reply = replica.replicaWrite(
+                    body, epoch: header.epoch, maxValueSize: context.clusterMaxValueSize,
+                    isFromClient: true, &context)
+            else {
+                return .invalid
+            }
+            recordMetrics(reply, &context)
+            let header = context.header(
+                of: .writeReply, request: header.requestID, timestamp: context.clockForClients)
+            output.appendFrame(header, body: WriteReplyMessage(reply).encoded())
+            return .done
+        case .read:
+            guard let (wantsValue, key) = ReadMessage.decode(body), !InternalKey.contains(key)
+            else { return .invalid }
+            read(
+                key, header.requestID, epoch: header.epoch, wantsValue: wantsValue, &output,
+                &context, &replica)
+            return .done
+        case .writeBatch: return handleWriteBatch(body, epoch: header.epoch, &context, &replica)
+        case .versionBatch:
+            return handleReadBatch(
+                body, epoch: header.epoch, wantingValues: false, after: completed, &output,
+                &context, &replica)
+        case .readBatch:
+            return handleReadBatch(
+                body, epoch: header.epoch, wantingValues: true, after: completed, &output, &context,
+                &replica)
+        default: return .invalid
+        }
+    }
+
+    private func handleWriteBatch(
+        _ body: UnsafeRawBufferPointer, epoch: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Progress {
+        var batch = replica.spareBatch.take()
+        defer { replica.spareBatch = batch }
+        guard
+            batch.append(records: body, maxItems: ClientRequestBatcher.maxItems, for: replica.store)
+        else { return .invalid }
+        let timestamp = context.clockForClients
+        for index in batch.indices {
+            let (id, hash, bytes) = batch.item(index, in: replica.store)
+            let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
+            let fits = record.valueLength <= context.clusterMaxValueSize
+            let reply: WriteCoordinator.Reply =
+                InternalKey.contains(record.key) || record.contentType.isInternal
+                ? .refused(.badRequest)
+                : !context.admitsClient(epoch: epoch, for: hash.partition)
+                    ? .notOwner(epoch: context.epoch)
+                    : fits ? replica.mergeRemote(record, hash, &context) : .refused(.tooLarge)
+            recordMetrics(reply, &context)
+            if case .accepted = reply {
+                outbox.add(
+                    context.header(of: .writeBatchReply, timestamp: timestamp), .writeBatchReply, id
+                )
+            } else {
+                let header = context.header(of: .writeReply, request: id, timestamp: timestamp)
+                _ = outbox.append(header, WriteReplyMessage(reply).encoded())
+            }
+        }
+        return .done
+    }
+
+    private func handleReadBatch(
+        _ body: UnsafeRawBufferPointer, epoch: UInt64, wantingValues: Bool, after completed: Int,
+        _ output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Progress {
+        var batch = replica.spareBatch.take()
+        defer { replica.spareBatch = batch }
+        guard
+            batch.append(
+                keys: body, wantingValues: wantingValues, maxItems: ClientRequestBatcher.maxItems,
+                for: replica.store)
+        else { return .invalid }
+        let (timestamp, limit) = (context.clockForClients, output.count + Self.maxReplyBytes)
+        for index in batch.indices.dropFirst(completed) {
+            guard output.count + outbox.count < limit else { return .paused(after: index) }
+            let (id, hash, key) = batch.item(index, in: replica.store)
+            guard !InternalKey.contains(key) else { return .invalid }
+            let state =
+                context.admitsClient(epoch: epoch, for: hash.partition)
+                ? replica.appendBatchedReply(
+                    id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox,
+                    &context) : nil
+            if let state {
+                if wantingValues { recordMetrics(state, &context) }
+            } else {
+                read(key, id, epoch: epoch, wantsValue: wantingValues, &output, &context, &replica)
+            }
+        }
+        return .done
+    }
+
+    /// Serves one read and replies in a separate frame.
+    private func read(
+        _ key: UnsafeRawBufferPointer, _ id: UInt64, epoch: UInt64, wantsValue: Bool,
+        _ output: inout IOBuffer,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let (body, reply) =
+            context.admitsClient(epoch: epoch, for: Slot(of: key.bytes).partition)
+            ? replica.replicaRead(key, wantsValue: wantsValue, &context)
+            : (ReadReplyMessage(nil).encoded(), nil)
+        if wantsValue, let reply { recordMetrics(reply.state, &context) }
+        let header = context.header(of: .readReply, request: id, timestamp: context.clockForClients)
+        output.appendFrame(header, body: body)
+    }
+
+    private func recordMetrics(_ reply: WriteCoordinator.Reply, _ context: inout NodeContext) {
+        context.metrics.requests += 1
+        if case .accepted = reply { context.metrics.writes += 1 }
+    }
+
+    /// Counts a read. Only the owner that was asked for the value counts it, so each read is
+    /// counted once.
+    private func recordMetrics(_ state: ReplicaReadReply.State, _ context: inout NodeContext) {
+        context.metrics.requests += 1
+        if state == .value { context.metrics.hits += 1 } else { context.metrics.misses += 1 }
+    }
+}
+
+extension NodeContext {
+    /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far
+    /// ahead (rule V3).
+    @discardableResult
+    package mutating func observe(_ timestamp: UInt64) -> Bool {
+        clock.observe(HybridTimestamp(rawValue: timestamp), at: now.wall)
+    }
+
+    /// The clock value sent to clients: the highest timestamp that this node has assigned or seen,
+    /// or the current time if that is later.
+    package var clockForClients: HybridTimestamp { max(clock.latest, HybridTimestamp(now.wall)) }
+}
+
+extension NodeContext {
+    /// Answers a client's ping with this node's epoch, time and view of the members.
+    package func appendPong(to output: inout IOBuffer) {
+        let suspects = topology?.members.map(\.id).filter {
+            $0 != id && gossip.member($0)?.liveness != .alive
+        }
+        let header = FrameHeader(
+            kind: FrameKind.pong.rawValue, requestID: 0, epoch: epoch,
+            clock: clockForClients.rawValue)
+        output.appendFrame(header, body: PongMessage(suspects: suspects ?? []).encoded())
+    }
+}

@@ -1,0 +1,63 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+/// Tracks whether the memory limit is causing writes to be rejected, and reports it to operators in
+/// the log and the node's health (rule E1).
+package struct OutOfMemoryMonitor {
+    /// The store's count of records rejected for lack of memory, as of the last check.
+    private var lastRejectionCount: UInt64 = 0
+    /// Memory is reported as full until this time, ten seconds after the last rejection.
+    private var fullUntil = Instant.start
+    package private(set) var isFull = false
+    /// The earliest time for the next warning, and the rejection count at the previous warning.
+    private var nextLogTime = Instant.start
+    private var loggedRejectionCount: UInt64 = 0
+
+    package init() {}
+
+    /// Updates `isFull`, and logs a warning once a minute while memory is full.
+    package mutating func tick(_ context: inout NodeContext, _ replica: borrowing LocalReplica) {
+        let rejections = replica.store.rejectedMerges
+        let isAtLimit = replica.store.isFull && context.limits.eviction == .noeviction
+        if rejections > self.lastRejectionCount || isAtLimit {
+            fullUntil = context.now.instant + .seconds(10)
+        }
+        self.lastRejectionCount = rejections
+        isFull = context.now.instant < fullUntil
+        guard isFull, nextLogTime <= context.now.instant else { return }
+        context.log(
+            .warning, "memory-full",
+            [
+                "used": .count(replica.store.usedBytes),
+                "capacity": .count(replica.store.maxUsedBytes ?? 0),
+                "limit": .count(context.limits.maxMemory ?? 0),
+                "eviction": .text(context.limits.eviction.rawValue),
+                "rejected": .count(rejections - loggedRejectionCount), "hint": .text(Self.hint),
+            ])
+        nextLogTime = context.now.instant + .seconds(60)
+        loggedRejectionCount = rejections
+    }
+
+    static let hint =
+        "raise --max-memory, delete or expire keys, or run: grepvine config set eviction s3fifo"
+
+    /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
+    package func problem(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
+        -> String?
+    {
+        if let diskError = context.metrics.disk?.fullReason {
+            return "cannot write to disk, so writes are rejected and only reads and removals are"
+                + " served: \(diskError)"
+        }
+        if let disk = context.metrics.disk, disk.free < disk.largestFile {
+            return
+                "the disk is nearly full (\(disk.free) bytes free); writes will be"
+                + " rejected when it is full"
+        }
+        guard isFull else { return nil }
+        let (used, capacity) = (replica.store.usedBytes, replica.store.maxUsedBytes ?? 0)
+        return "memory is full (\(used) of \(capacity) bytes for records"
+            + " in use), so writes are rejected and only reads and removals are served;"
+            + " \(Self.hint)"
+    }
+}

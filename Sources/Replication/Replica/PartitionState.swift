@@ -1,0 +1,43 @@
+package import GrepvineDistCore
+
+/// The state of one partition on the local replica, which determines the requests that it may
+/// serve.
+package enum PartitionState: Equatable {
+    /// The topology does not list this node as an owner.
+    case notOwned
+    /// The replica may have lost writes that it acknowledged, or cannot tell yet which of its
+    /// records have expired. It stores writes, but counts towards no quorum (rule R5).
+    ///
+    /// With `hasMissedWrites` it will still be catching up when recovery ends.
+    case recovering(hasMissedWrites: Bool)
+    /// The replica has every write that it acknowledged and counts towards quorums. It may lack
+    /// writes that other owners acknowledged, so a grep or SCAN prefers another owner (rule G2).
+    case catchingUp
+    /// The replica counts towards quorums and can also serve single-replica queries such as grep.
+    case inSync
+
+    package var countsForQuorum: Bool { self == .inSync || self == .catchingUp }
+
+    var isRecovering: Bool {
+        if case .recovering = self { true } else { false }
+    }
+
+    package var hasMissedWrites: Bool {
+        self == .catchingUp || self == .recovering(hasMissedWrites: true)
+    }
+}
+
+extension LocalReplica {
+    package func state(of partition: Partition, _ context: borrowing NodeContext) -> PartitionState
+    {
+        context.isOwner(of: partition) ? partitions.state(ofOwned: partition) : .notOwned
+    }
+
+    /// Whether this node owns the partition, or is copying it in preparation for a move.
+    func stores(_ partition: Partition, _ context: borrowing NodeContext) -> Bool {
+        context.isOwner(of: partition) || moves.isLearner(of: partition)
+    }
+
+    /// The number of partitions that are still being copied from other owners.
+    package var recoveringCount: Int { partitions.recoveringCount }
+}

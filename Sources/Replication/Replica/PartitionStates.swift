@@ -1,0 +1,118 @@
+package import GrepvineDistCore
+
+/// The state of each owned partition, and the transitions between states.
+///
+/// Ownership itself is not stored here: `LocalReplica.state(of:_:)` takes it from the topology.
+package struct PartitionStates {
+    /// Nil until the node has a topology.
+    private var recovery: RecoveryTracker?
+    private var missed = MissedWriteTracker()
+    /// Records were loaded from disk, and the node has not verified its wall clock yet.
+    private(set) var waitsForTime = false
+    /// Since when a majority of the other owners has been unreachable.
+    private var isolatedSince: Instant?
+    /// The latest time at which a write that this replica accepted during recovery can be resent.
+    var recoveryWritesDeadline = Instant.start
+
+    func state(ofOwned partition: Partition) -> PartitionState {
+        let hasMissedWrites = missed.contains(partition)
+        guard countsForQuorum(partition) else {
+            return .recovering(hasMissedWrites: hasMissedWrites)
+        }
+        return hasMissedWrites ? .catchingUp : .inSync
+    }
+
+    /// `state(ofOwned:).countsForQuorum` without the lookup of missed writes, for the hot path.
+    package func countsForQuorum(_ owned: Partition) -> Bool {
+        !waitsForTime && recovery?.isInSync(owned) ?? false
+    }
+
+    /// Whether the partition is being copied from other owners.
+    func isRecovering(_ partition: Partition) -> Bool { recovery?.isInSync(partition) == false }
+
+    var hasTopology: Bool { recovery != nil }
+
+    /// Partitions that are still being copied from other owners.
+    var recoveringCount: Int { recovery?.remaining ?? 0 }
+
+    /// Partitions that may lack writes which other owners acknowledged.
+    package var behindCount: Int { missed.count }
+
+    /// Applies a topology. A partition that it adds starts recovering, unless it is in `copied`.
+    /// In the first topology of a boot, that applies only to partitions that are still moving here.
+    mutating func adopt(
+        _ topology: Topology, as node: NodeID, copied: PartitionSet = PartitionSet()
+    ) {
+        guard hasTopology else {
+            recovery = RecoveryTracker(node: node, topology: topology, isRecovering: false)
+            for (partition, move) in topology.rebalance.moves where move.destination == node {
+                beginRecovery(of: partition)
+            }
+            return
+        }
+        recovery?.adopt(topology, copied: copied)
+        // A sole owner has caught up with its predecessors, and has nobody to compare with.
+        missed.removeAll {
+            !topology.isOwner(node, of: $0) || topology.ownerIndexes(of: $0).count == 1
+        }
+    }
+
+    mutating func waitForTime() { waitsForTime = true }
+
+    mutating func endWaitForTime() { waitsForTime = false }
+}
+
+// Recovery (rule R5).
+extension PartitionStates {
+    mutating func beginRecovery(ofAllIn topology: Topology, as node: NodeID) {
+        recovery = RecoveryTracker(node: node, topology: topology, isRecovering: true)
+    }
+
+    mutating func beginRecovery(of partition: Partition) { recovery?.restartRecovery(partition) }
+
+    /// Returns up to `limit` partition copies that recovery still needs.
+    func pendingCopies(limit: Int, isReachable: (NodeID) -> Bool) -> [RecoveryTracker.Exchange] {
+        recovery?.pending(limit: limit, isReachable: isReachable) ?? []
+    }
+
+    mutating func recordIncompleteCopy(_ partition: Partition, from peer: NodeID) {
+        recovery?.recordIncompleteCopy(partition, from: peer)
+    }
+
+    /// Records that all of a peer's records of the partition have been merged.
+    mutating func recordCopy(_ partition: Partition, from peer: NodeID, peerIsInSync: Bool) {
+        recovery?.recordReconciled(partition, with: peer, isPeerInSync: peerIsInSync)
+    }
+}
+
+// Catching up (rule G2).
+extension PartitionStates {
+    /// Records that writes acknowledged before `end` may be missing.
+    mutating func markBehind(in partition: Partition, before end: Instant) {
+        missed.markBehind(partition, before: end)
+    }
+
+    /// Records that the replica has everything that `owner` had at `time`.
+    ///
+    /// - Parameter needed: how many owners must match before the partition is in sync.
+    mutating func recordMatch(
+        _ partition: Partition, with owner: NodeID, at time: Instant, needed: Int
+    ) {
+        missed.recordMatch(partition, by: owner, at: time, needed: needed)
+    }
+
+    package mutating func compareSoon() { missed.compareSoon() }
+
+    /// Returns true if a comparison with the other owners is due, and schedules the next one.
+    mutating func takeDueComparison(now: Instant) -> Bool { missed.takeDueComparison(now: now) }
+
+    /// Records that the node still cannot reach a majority of the other owners, and returns how
+    /// long that has lasted.
+    mutating func continueIsolation(now: Instant) -> Duration {
+        let since = isolatedSince ?? now
+        isolatedSince = since
+        return now - since
+    }
+
+    mutating func endIsolation() { isolatedSince = nil }
+}

@@ -1,0 +1,72 @@
+package import GrepvineDistCore
+import GrepvineStorage
+
+/// Schedules the store's background work: compaction, active expiry and eviction. The work runs in
+/// slices of a fraction of a millisecond, so that it does not delay clients.
+package struct StoreMaintenance {
+    /// The work remaining in this cycle: bytes to compact, records to check for expiry, and bytes
+    /// to examine for eviction.
+    private var compactionBudget = 0
+    private var expiryBudget = 0
+    private var evictionBudget = 0
+    /// Number of records to check for expiry per slice. It is large only under heavy write load.
+    private var expirySlice = 0
+    /// When the next slice is due; the distant future if this cycle has no work left.
+    package private(set) var nextSliceAt = Instant.distantFuture
+
+    private static let sliceInterval = Duration.milliseconds(2)
+
+    /// Starts a new cycle. Called every 100 ms, which leaves time for 50 slices.
+    mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+        store.releaseIdleSpare()
+        store.use(hugePages: !context.isRebalancingUnderLoad)
+        updateEvictionPartitions(&store, context)
+        compactionBudget = 1 << 20
+        expiryBudget = store.expiryBudget()
+        expirySlice = expiryBudget / 40
+        evictionBudget = 4 << 20
+        runSlice(&store, context)
+    }
+
+    mutating func runSlice(_ store: inout RecordStore, _ context: borrowing NodeContext) {
+        let past = context.safeExpiryCutoff()
+        if compactionBudget > 0 {
+            let done = store.compact(budget: 32 << 10, now: past)
+            compactionBudget = done == 0 ? 0 : compactionBudget - done
+        }
+        if expiryBudget > 0 {
+            let done = store.expire(budget: expirySlice, now: past)
+            expiryBudget = done == 0 ? 0 : expiryBudget - done
+        }
+        if evictionBudget > 0 {
+            let done = store.evict(budget: 96 << 10, now: past)
+            evictionBudget = done == 0 ? 0 : evictionBudget - done
+        }
+        let isFinished = max(compactionBudget, expiryBudget, evictionBudget) <= 0
+        nextSliceAt = isFinished ? .distantFuture : context.now.instant + Self.sliceInterval
+    }
+
+    /// Updates whether this node may evict, and the partitions for which it decides evictions:
+    /// those where it is the first reachable owner. Runs every cycle, because both change.
+    private func updateEvictionPartitions(
+        _ store: inout RecordStore, _ context: borrowing NodeContext
+    ) {
+        store.setEvictionPolicy(evicts: context.limits.eviction == .s3fifo)
+        // Only eviction needs coordination. Spilling values to disk is local to each node.
+        guard context.configuration.limits.eviction == .s3fifo, let topology = context.topology
+        else { return }
+        let owned = topology.partitions(ownedBy: context.id)
+        let reachable = topology.members.map { context.isReachable($0.id) }
+        let deciding = owned.filter { partition in
+            let first = topology.ownerIndexes(of: partition).first { reachable[Int($0)] }
+            return first.map { topology.members[Int($0)].id } == context.id
+        }
+        store.configureEviction(
+            owned: owned, deciding: deciding, notifiesOwners: topology.maxOwnersPerPartition > 1)
+        switch SettingsComparison(context)?.allowsEviction {
+        case true?: store.setEvictionMode(.evicting)
+        case false? where store.segmentLog != nil: store.setEvictionMode(.spilling)
+        default: store.setEvictionMode(.paused)
+        }
+    }
+}

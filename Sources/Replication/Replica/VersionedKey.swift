@@ -1,0 +1,21 @@
+package import GrepvineDistCore
+
+/// The result of a read, without the value: a version, and whether the key had a value.
+package struct KeyState: Hashable {
+    /// The version of the value or tombstone; `.zero` if there was neither.
+    package var version: Version
+    package var exists: Bool
+
+    package init(version: Version, exists: Bool) { (self.version, self.exists) = (version, exists) }
+}
+
+/// A key and one of its states.
+package struct VersionedKey: Hashable {
+    package var key: Key
+    package var state: KeyState
+
+    package init(key: Key, state: KeyState) { (self.key, self.state) = (key, state) }
+
+    /// The encoded size in bytes.
+    package var size: Int { key.bytes.count + 19 }
+}

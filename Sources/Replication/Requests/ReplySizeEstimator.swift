@@ -1,0 +1,137 @@
+package import GrepvineDataTypes
+package import GrepvineDistCore
+import GrepvineStorage
+
+/// The component that estimates the sizes of replies for the `ReplyBudget`.
+package struct ReplySizeEstimator {
+    /// Keys that this node does not own and has recently found to hold a large collection stored in
+    /// chunks.
+    private var remoteChunkedKeys: Set<KeyHash> = []
+
+    package init() {}
+
+    /// Whether a read of the key may find a chunked collection (design decision 0048), as far as
+    /// this node knows. Also true while the same connection has a request for the key in flight,
+    /// which may grow the collection.
+    package func mayBeChunked(
+        _ key: UnsafeRawBufferPointer, readBy session: UInt64, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        guard context.replies.order.isIdle(PerKeySequencer.queueID(of: session, key.bytes)) else {
+            return true
+        }
+        let partition = Slot(of: key.bytes).partition
+        let hash = replica.store.hash(of: key, partition: partition)
+        guard context.isOwner(of: partition) else { return remoteChunkedKeys.contains(hash) }
+        return replica.store.find(key, hash)?.contentType.isChunked ?? false
+    }
+
+    /// Remembers that a read found a chunked collection under a key that this node does not own.
+    package mutating func recordChunkedKey(
+        _ key: Key, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let partition = Partition(of: key)
+        guard !context.isOwner(of: partition) else { return }
+        if remoteChunkedKeys.count >= 10_000 { remoteChunkedKeys = [] }
+        let hash = key.bytes.withUnsafeBytes { replica.store.hash(of: $0, partition: partition) }
+        remoteChunkedKeys.insert(hash)
+    }
+
+    /// Dequeues the pipelined commands that can run as one batch with `command`. On a full node,
+    /// removals are not batched with commands that would have the whole batch rejected. A command
+    /// that may have a large reply waits for its own turn in the `ReplyBudget`.
+    package func takeCommands(
+        toBatchWith command: AtomicCommand, _ key: Key, _ id: RequestID,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> [(operation: AtomicCommand, id: RequestID)] {
+        let growth = replica.store.isShortOfSpace ? command.growth : nil
+        var (count, replySize) = (0, 0)
+        for next in context.replies.order.batchableCommands(id.keyOrderTicket) {
+            replySize += expectedReplySize(of: next, on: key, &context, &replica)
+            guard replySize < ReplyBudget.minReplySize, growth == nil || next.growth == growth
+            else {
+                break
+            }
+            count += 1
+        }
+        return context.replies.order.takeBatchableCommands(id.keyOrderTicket, atMost: count)
+    }
+
+    /// Estimates the memory in bytes that the reply to a single-key command takes.
+    package func expectedReplySize(
+        of command: AtomicCommand, on key: Key, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Int {
+        var estimate = ReplyBudget.Estimate()
+        add(command, on: key, to: &estimate, &context, &replica)
+        return estimate.bytes
+    }
+
+    package func estimate(
+        _ transaction: Transaction, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> ReplyBudget.Estimate {
+        var estimate = ReplyBudget.Estimate()
+        for arguments in transaction.nonBlockingCommands {
+            let name = String(decoding: arguments.first ?? [], as: UTF8.self).lowercased()
+            let command = AtomicCommand([Array(name.utf8)] + arguments.dropFirst(2))
+            guard ReadExtent(of: command) != nil else { continue }
+            for position in TransactionContext.keyPositions(of: arguments) {
+                add(command, on: Key(arguments[position]), to: &estimate, &context, &replica)
+            }
+        }
+        return estimate
+    }
+
+    /// Adds the reply to a command to an estimate.
+    package func add(
+        _ command: AtomicCommand, on key: Key, to estimate: inout ReplyBudget.Estimate,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard
+            replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty,
+            !command.isWriteCommand
+        else { return }
+        for command in command.batchedCommands ?? [command] {
+            guard let extent = ReadExtent(of: command) else { continue }
+            let size = valueSize(of: key, &context, &replica)
+            var bytes = size.map(extent.replySize) ?? context.limits.maxUnencodedReplyBytes
+            if size == nil || extent == .unknown, bytes >= ReplyBudget.minReplySize {
+                let read = ReplyBudget.Read(key: key, command: command.name)
+                bytes = context.replies.budget.replySizes[read] ?? bytes
+                estimate.guessed.append(read)
+            }
+            estimate.bytes += bytes
+        }
+    }
+
+    /// Returns the size of the local copy of a value; nil for a chunked collection on other nodes.
+    private func valueSize(of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica)
+        -> ValueSize?
+    {
+        if let size = context.replies.budget.valueSizes[key] { return size }
+        let partition = Partition(of: key)
+        let (hash, isChunked, length) = key.bytes.withUnsafeBytes { bytes in
+            let hash = replica.store.hash(of: bytes, partition: partition)
+            let record = replica.store.find(bytes, hash)
+            return (hash, record?.contentType.isChunked ?? false, record?.valueLength ?? 0)
+        }
+        guard isChunked, let root = replica.localValue(of: key, &context) else {
+            return remoteChunkedKeys.contains(hash) ? nil : ValueSize(bytes: length)
+        }
+        let size = ValueSize(of: root)
+        context.replies.budget.valueSizes[key] = size
+        return size
+    }
+}
+
+extension Transaction {
+    /// The commands whose replies can be estimated. A blocking command would hold its reservation
+    /// for as long as it blocks.
+    fileprivate var nonBlockingCommands: [[[UInt8]]] {
+        switch body {
+        case .commands(let commands): commands
+        case .command(let command) where blockTimeout == nil: [command]
+        case .command, .script: []
+        }
+    }
+}

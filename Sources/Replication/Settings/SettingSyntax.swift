@@ -1,0 +1,65 @@
+import GrepvineDistCore
+
+/// The textual form and the range of a cluster setting's values. The range applies to operators'
+/// changes only, because an embedded node may be configured with any value.
+package struct SettingSyntax<Value>: Sendable {
+    /// The valid values, phrased to follow "expected" in an error message.
+    package let expected: String
+    package let parse: @Sendable (String) -> Value?
+    let format: @Sendable (Value) -> String
+    package var isInRange: @Sendable (Value) -> Bool = { _ in true }
+}
+
+extension SettingSyntax<Eviction> {
+    static var eviction: Self {
+        Self(
+            expected: "noeviction or s3fifo", parse: { Eviction(rawValue: $0.lowercased()) },
+            format: { $0.rawValue })
+    }
+}
+
+extension SettingSyntax<Consistency> {
+    static var consistency: Self {
+        let levels = Consistency.allCases.map { $0.rawValue.lowercased() }
+        return Self(
+            expected: "one of these levels: " + levels.joined(separator: ", "),
+            parse: { Consistency($0) }, format: { $0.rawValue.lowercased() })
+    }
+}
+
+extension SettingSyntax<Bool> {
+    static var onOrOff: Self {
+        Self(expected: "on or off", parse: { BoolFormat.parse($0) }, format: { $0 ? "on" : "off" })
+    }
+}
+
+extension SettingSyntax<Int> {
+    package static func integer(_ range: ClosedRange<Int>) -> Self {
+        Self(
+            expected: "an integer from \(range.lowerBound) to \(range.upperBound)",
+            parse: { UInt32($0).map(Int.init) }, format: { "\($0)" },
+            isInRange: { range.contains($0) })
+    }
+
+    static func bytes(_ range: ClosedRange<Int>) -> Self {
+        Self(
+            expected: "a size from \(ByteSizeFormat.text(range.lowerBound)) to"
+                + " \(ByteSizeFormat.text(range.upperBound)), such as 512k or 8m",
+            parse: { ByteSizeFormat.parse($0) }, format: { ByteSizeFormat.text($0) },
+            isInRange: { range.contains($0) })
+    }
+}
+
+extension SettingSyntax<Duration?> {
+    static func durationOrNever(_ range: ClosedRange<Duration>) -> Self {
+        Self(
+            expected: "never, or a duration from \(DurationFormat.text(range.lowerBound)) to"
+                + " \(DurationFormat.text(range.upperBound)), such as 10m",
+            parse: { text in
+                if text.lowercased() == "never" { return .some(nil) }
+                return DurationFormat.parse(text).map { .some($0) }
+            },
+            format: { $0.map(DurationFormat.text) ?? "never" },
+            isInRange: { $0.map(range.contains) ?? true })
+    }
+}

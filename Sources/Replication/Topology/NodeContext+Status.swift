@@ -1,0 +1,161 @@
+package import GrepvineDistCore
+import GrepvineGossip
+import GrepvineStorage
+
+/// Status reports about this node's view of the cluster.
+extension NodeContext {
+    /// The status of the topology's members and of other nodes known through gossip, sorted by ID.
+    package func memberStatuses(_ replica: borrowing LocalReplica) -> [MemberStatus] {
+        var ids = Set(topology?.members.map(\.id) ?? [])
+        // Omit dead nodes that are not part of the topology.
+        ids.formUnion(
+            gossip.members.filter { topology == nil || $0.liveness.isLive }.map(\.id))
+        return ids.sorted().map { status(of: $0, replica) }
+    }
+
+    private func status(of node: NodeID, _ replica: borrowing LocalReplica) -> MemberStatus {
+        let seen = gossip.member(node)
+        let member = topology?.member(node)
+        let isSelf = node == id
+        var status = MemberStatus(
+            id: node, name: seen?.name ?? member?.name ?? "",
+            address: seen?.address ?? member?.address ?? configuration.address,
+            respPort: seen?.metadata.respPort ?? member?.respPort ?? 0,
+            httpPort: seen?.metadata.httpPort ?? member?.httpPort ?? 0,
+            zone: member?.zone ?? seen?.metadata.zone ?? "",
+            liveness: isSelf ? .alive : seen?.liveness ?? .dead,
+            incarnation: seen?.incarnation ?? 0,
+            bootEpoch: isSelf ? bootEpoch : seen?.bootEpoch ?? member?.bootEpoch ?? 0,
+            ownedPartitions: topology?.partitions(ownedBy: node).count ?? 0,
+            recoveringPartitions: isSelf
+                ? replica.recoveringCount : Int(seen?.metadata.recovering ?? 0))
+        status.accusers = seen?.accusers ?? 0
+        status.roundTripTime = seen?.roundTrip
+        status.requestLatency = peers[node]?.health.latency
+        status.isAvoided = peers[node]?.health.isBreakerOpen ?? false
+        status.clockOffset = isSelf ? time.skew : time.skew(of: node)
+        if let seen, seen.metadataVersion > 0 { status.protocolVersions = seen.metadata.protocols }
+        return status
+    }
+
+    /// Explains where a key is stored; nil without a topology.
+    package func placement(of key: Key, _ replica: borrowing LocalReplica) -> Response? {
+        guard let topology else { return nil }
+        if let failure = failure(ofKey: key.bytes) { return .failure(failure) }
+        let slot = Slot(of: key)
+        let owners = topology.owners(of: slot.partition)
+        return .explanation(
+            KeyPlacement(
+                key: key, slot: slot, partition: slot.partition, epoch: topology.epoch,
+                owners: owners.map { status(of: $0, replica) },
+                route: route(to: owners, of: slot.partition)
+                    + move(of: slot.partition, in: topology))
+        )
+    }
+
+    /// Describes the partition's current or next move; empty if there is none.
+    private func move(of partition: Partition, in topology: Topology) -> String {
+        guard let move = topology.move(of: partition) ?? topology.nextMove(of: partition) else {
+            return ""
+        }
+        guard move != .catchUp else { return "; the owners have yet to catch up after a removal" }
+        let source = move.source.map { " from \(name(of: $0))" } ?? ""
+        let destination = move.destination.map { " to \(name(of: $0))" } ?? ""
+        let verb = topology.isJoint(partition) ? "is moving" : "will move"
+        return "; a replica \(verb)\(source)\(destination)"
+    }
+
+    private func route(to owners: [NodeID], of partition: Partition) -> String {
+        let read = configuration.readConsistency
+        let write = configuration.writeConsistency
+        let first =
+            owners.contains(id)
+            ? "this node owns the key and serves it" : "this node forwards requests"
+        let live = owners.filter { isReachable($0) }.count
+        return "\(first); \(live) of \(owners.count) owners are reachable; a read at"
+            + " \(read.rawValue) waits for \(repliesNeeded(at: read, for: partition)),"
+            + " a write at \(write.rawValue) goes to all and waits for"
+            + " \(repliesNeeded(at: write, for: partition))"
+    }
+
+    /// A warning about nodes of another cluster with the same name that are alive according to
+    /// gossip or have tried to connect in the last ten seconds; nil if there are none.
+    package var secondClusterWarning: String? {
+        guard let topology else { return nil }
+        let own = id
+        var names = gossip.members.filter {
+            $0.id != own && $0.liveness == .alive && $0.metadataVersion > 0
+                && ![NodeID.none, topology.clusterID].contains($0.metadata.clusterID)
+        }.map(\.name)
+        if names.isEmpty, let hello = lastForeignHello, now.instant < hello.at + .seconds(10) {
+            names = [hello.node]
+        }
+        guard !names.isEmpty else { return nil }
+        return
+            "a second cluster named \(topology.cluster) runs on \(names.shortList), with separate"
+            + " data; restart the nodes of the unwanted one with --seeds, without --expect and with"
+            + " an empty data directory"
+    }
+
+    /// Describes the loss of most keys, which a single failure causes with two replicas; nil if at
+    /// least half of the partitions have enough reachable owners for the default read level.
+    package var partitionLossReason: String? {
+        guard let topology else { return nil }
+        let reachable = topology.members.map { isReachable($0.id) }
+        guard reachable.contains(false) else { return nil }
+        let level = configuration.readConsistency
+        let lost = Partition.all.count { !canServe($0, at: level) }
+        guard lost * 2 > Partition.count else { return nil }
+        let missing = zip(topology.members, reachable).filter { !$1 }.map(\.0.name)
+        return "cannot read \(lost) of the \(Partition.count) partitions at \(level.rawValue);"
+            + " missing \(missing.shortList)"
+    }
+
+    /// Describes the loss of quorum; nil if this node reaches a majority of the nodes that own its
+    /// partitions, counting itself.
+    package var quorumLossReason: String? {
+        guard let topology, let position = topology.position(of: id),
+            !topology.members.allSatisfy({ isReachable($0.id) })
+        else { return nil }
+        var owners = Set<UInt16>()
+        if topology.members.count == topology.ownersPerPartition {
+            owners = Set(0..<UInt16(topology.members.count))
+        } else {
+            for partition in Partition.all {
+                let indexes = topology.ownerIndexes(of: partition)
+                if indexes.contains(UInt16(position)) { owners.formUnion(indexes) }
+            }
+        }
+        var missing: [String] = []
+        for owner in owners.sorted() where !isReachable(topology.members[Int(owner)].id) {
+            missing.append(name(of: topology.members[Int(owner)].id))
+        }
+        let reached = owners.count - missing.count
+        guard !owners.isEmpty, reached * 2 <= owners.count else { return nil }
+        return "reaches \(reached) of the \(owners.count) owners of its partitions, and needs more"
+            + " than half; missing \(missing.shortList)"
+    }
+
+    package var activity: NodeActivity {
+        var activity = NodeActivity()
+        let uptime = now.wall - metrics.started
+        activity.uptimeMilliseconds = max(0, Int(clamping: uptime.wholeMilliseconds))
+        activity.reads = Int(clamping: metrics.hits + metrics.misses)
+        activity.writes = Int(clamping: metrics.writes + metrics.atomicCommands)
+        activity.greps = Int(clamping: metrics.grep.greps)
+        return activity
+    }
+}
+
+extension NodeHealth {
+    /// Creates a summary with the key count and the memory usage.
+    package init(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica) {
+        self.init()
+        keys = replica.ownedKeys(context)
+        memory = replica.store.usedBytes
+        memoryLimit = replica.store.maxUsedBytes
+        evicts = context.limits.eviction != .noeviction
+        evictableBytes = replica.store.evictableBytes
+        evictions = Int(clamping: replica.store.statistics.evictions.unread)
+    }
+}

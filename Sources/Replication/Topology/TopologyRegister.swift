@@ -1,0 +1,190 @@
+package import GrepvineDistCore
+import GrepvineTransport
+
+/// The register that holds the cluster's topology (rule P3, design decision 0071).
+///
+/// Each epoch is one instance of Paxos (Lamport, "Paxos Made Simple", 2001), whose acceptors are
+/// the council of the epoch before. Any node may propose, so a proposal is a compare-and-set on the
+/// epoch. Data requests never use the register.
+package struct TopologyRegister {
+    /// This node's read or proposal in progress.
+    private struct Round {
+        var request: RegisterRequest
+        var id: UInt64
+        /// The topology to propose unless one was accepted already; nil only to complete that one.
+        let wanted: Topology?
+        let deadline: Instant
+        var resendAt: Instant
+        var replies: [NodeID: RegisterVotes?] = [:]
+    }
+
+    private var round: Round?
+    private var highestBallot = Version.zero
+    /// No round starts before this time, so that competing proposers take turns.
+    private var backoffEnd = Instant.start
+    /// When this node first noticed that it holds an accepted proposal for the next epoch.
+    private var acceptedSince: Instant?
+    /// The time by which every round has ended in which a previous boot may have voted.
+    private var previousBootDeadline: Instant
+
+    package init(previousBootDeadline: Instant) { self.previousBootDeadline = previousBootDeadline }
+
+    /// Whether `propose` may be called.
+    package func isIdle(_ context: borrowing NodeContext) -> Bool {
+        round == nil && backoffEnd <= context.now.instant
+    }
+
+    /// Abandons the round for the epoch that has just been decided, and clears the votes for it.
+    package mutating func adopt(_ context: inout NodeContext) {
+        (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
+        if context.votes != nil { context.votes = RegisterVotes() }
+    }
+
+    /// Stops voting until the register has been read, because a previous boot went further than
+    /// this node's state file shows.
+    package mutating func forgetVotes(_ context: inout NodeContext) {
+        (round, context.votes, context.topologyVerifiedAt) = (nil, nil, nil)
+        context.persist()
+    }
+
+    /// Resends requests, and starts the rounds that this node needs for itself: a read after it has
+    /// lost its state (rule M4), and the completion of a proposal whose proposer has failed.
+    package mutating func tick(_ context: inout NodeContext) {
+        guard context.topology != nil else { return }
+        let now = context.now.instant
+        if let deadline = round?.deadline, deadline <= now { round = nil }
+        if let resendAt = round?.resendAt, resendAt <= now { sendRequests(&context) }
+        if context.votes?.accepted != nil { acceptedSince = acceptedSince ?? now }
+        guard isIdle(context) else { return }
+        if let since = acceptedSince, since + context.timeouts.retry * 2 <= now {
+            acceptedSince = now
+            return propose(nil, &context)
+        }
+        if context.votes == nil || context.topologyVerifiedAt == nil, previousBootDeadline <= now {
+            start(RegisterRequest(.read), wanted: nil, &context)
+        }
+    }
+
+    /// Proposes the topology of the next epoch. If the council decides on it or on another one,
+    /// `ComponentEvent.topologyDecided` follows.
+    package mutating func propose(_ topology: Topology?, _ context: inout NodeContext) {
+        let number = max(highestBallot, context.votes?.promised ?? .zero).clock.rawValue &+ 1
+        highestBallot = Version(
+            clock: HybridTimestamp(rawValue: number),
+            origin: NodeContext.origin(context.id, context.bootEpoch))
+        var votes = RegisterVotes()
+        votes.promised = highestBallot
+        start(RegisterRequest(.prepare, votes), wanted: topology, &context)
+    }
+
+    private mutating func start(
+        _ request: RegisterRequest, wanted: Topology?, _ context: inout NodeContext
+    ) {
+        round = Round(
+            request: request, id: context.nextID(), wanted: wanted,
+            deadline: context.now.instant + context.timeouts.operation, resendAt: .start)
+        sendRequests(&context)
+    }
+
+    private mutating func sendRequests(_ context: inout NodeContext) {
+        guard let current = round else { return }
+        round?.resendAt = context.now.instant + context.timeouts.retry
+        // A member without votes is asked again, since it may have read the register by now.
+        for member in context.topology?.council ?? [] where current.replies[member] ?? nil == nil {
+            _ = context.send(current.request, current.id, to: member)
+        }
+    }
+
+    /// Handles a request as an acceptor.
+    package func handleRequest(
+        _ request: RegisterRequest, _ envelope: MessageEnvelope, _ context: inout NodeContext
+    ) {
+        let epoch = envelope.header.epoch
+        guard epoch >= context.epoch else { return context.sendTopology(to: envelope.sender) }
+        var votes = context.votes
+        if epoch > context.epoch {
+            // This node cannot have voted on a topology whose predecessor it has yet to adopt.
+            guard request.phase == .read else { return }
+            votes = context.topologyVerifiedAt == nil ? nil : votes.map { _ in RegisterVotes() }
+        } else if let promised = votes?.promised, promised <= request.votes.promised {
+            votes?.merge(request.votes)
+            if votes != context.votes {
+                context.votes = votes
+                context.persist()
+            }
+        }
+        _ = context.send(RegisterReply(votes), envelope.request, to: envelope.sender)
+    }
+
+    package mutating func handleReply(
+        _ reply: RegisterReply, _ envelope: MessageEnvelope, _ context: inout NodeContext
+    ) {
+        guard var current = round, current.id == envelope.request,
+            context.now.instant < current.deadline, let council = context.topology?.council,
+            council.contains(envelope.sender)
+        else { return }
+        current.replies.updateValue(reply.votes, forKey: envelope.sender)
+        round = current
+        let voters = current.replies.values.compactMap(\.self)
+        var highest = RegisterVotes()
+        for votes in voters { highest.merge(votes) }
+        highestBallot = max(highestBallot, highest.promised)
+        let majority = Consistency.quorum.required(of: council.count)
+        if current.request.phase == .read {
+            // If a majority has lost its votes, the members together know all that is left.
+            guard voters.count > council.count - majority || current.replies.count == council.count
+            else { return }
+            finishRead(highest, &context)
+        } else if highest.promised > current.request.votes.promised {
+            backOff(&context)
+        } else if voters.count >= majority {
+            advance(current, accepted: highest.accepted?.topology, &context)
+        }
+    }
+
+    /// Makes this node a voter again. A proposal that any member has accepted may have been
+    /// decided, and is completed before the node trusts its own topology.
+    private mutating func finishRead(_ highest: RegisterVotes, _ context: inout NodeContext) {
+        round = nil
+        if context.votes == nil {
+            context.votes = highest
+            context.persist()
+        }
+        if highest.accepted == nil { markVerified(&context) } else { propose(nil, &context) }
+    }
+
+    private mutating func advance(
+        _ current: Round, accepted: Topology?, _ context: inout NodeContext
+    ) {
+        round = nil
+        if let proposal = current.request.votes.accepted {
+            return context.events.append(.topologyDecided(proposal.topology))
+        }
+        // No proposal with a lower ballot has been decided, or can be from now on.
+        guard let topology = accepted ?? current.wanted else {
+            if context.votes != nil { markVerified(&context) }
+            return
+        }
+        var next = current
+        next.request.phase = .accept
+        next.request.votes.accepted = RegisterVotes.Proposal(
+            ballot: current.request.votes.promised, topology: topology)
+        (next.id, next.replies) = (context.nextID(), [:])
+        round = next
+        sendRequests(&context)
+    }
+
+    private mutating func backOff(_ context: inout NodeContext) {
+        round = nil
+        context.metrics.rebalance.preemptedProposals += 1
+        let random = FastHash.fold(context.nextID(), context.clock.origin)
+        backoffEnd = context.now.instant + .milliseconds(10 + Int64(random % 200))
+    }
+
+    private func markVerified(_ context: inout NodeContext) {
+        guard context.topologyVerifiedAt == nil else { return }
+        context.topologyVerifiedAt = context.now.instant
+        context.persist()
+        context.events.append(.topologyVerified)
+    }
+}

@@ -1,0 +1,162 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// An amount of memory and of space in the write-ahead log, in bytes.
+package struct ReplicaSpace: Equatable {
+    package var memory = 0
+    var log = 0
+
+    static func += (left: inout ReplicaSpace, right: ReplicaSpace) {
+        (left.memory, left.log) = (left.memory + right.memory, left.log + right.log)
+    }
+
+    static func -= (left: inout ReplicaSpace, right: ReplicaSpace) {
+        (left.memory, left.log) = (left.memory - right.memory, left.log - right.log)
+    }
+}
+
+/// A coordinator's account of the space that its transactions may use on each node (design decision
+/// 0064). A replica accepts a reserved write even if it has become full since.
+struct SpaceReservations {
+    private struct Account {
+        /// The node's latest report, less what transactions have written since.
+        var free = ReplicaSpace()
+        var reportedAt: Instant?
+        var queriedAt: Instant?
+        /// The space reserved by the transactions in flight.
+        var reserved = ReplicaSpace()
+    }
+
+    /// How long a report is used, and how often it is renewed while transactions run.
+    private static let maxAge = Duration.seconds(2)
+    private static let refreshInterval = Duration.milliseconds(500)
+
+    private var accounts: [NodeID: Account] = [:]
+
+    mutating func record(free: ReplicaSpace, of node: NodeID, now: Instant) {
+        accounts[node, default: Account()].free = free
+        accounts[node]?.reportedAt = now
+    }
+
+    /// Returns true if the caller should ask the node for a new report.
+    mutating func beginRefresh(of node: NodeID, now: Instant) -> Bool {
+        if let last = accounts[node]?.queriedAt, now - last < Self.refreshInterval { return false }
+        accounts[node, default: Account()].queriedAt = now
+        return true
+    }
+
+    /// Reserves space on a node if its report allows that.
+    ///
+    /// - Parameter isCurrent: Whether the node reported just now. An earlier report is trusted for
+    ///   only a quarter of the free space.
+    mutating func reserve(_ need: ReplicaSpace, on node: NodeID, isCurrent: Bool, now: Instant)
+        -> Bool
+    {
+        guard need != ReplicaSpace() else { return true }
+        let divisor = isCurrent ? 1 : 4
+        guard let account = accounts[node], let reportedAt = account.reportedAt,
+            now - reportedAt < Self.maxAge,
+            need.memory == 0
+                || account.reserved.memory + need.memory <= account.free.memory / divisor,
+            need.log == 0 || account.reserved.log + need.log <= account.free.log / divisor
+        else { return false }
+        accounts[node]?.reserved += need
+        return true
+    }
+
+    mutating func release(_ claim: SpaceClaim) {
+        for node in claim.granted {
+            let need = claim.need(on: node)
+            accounts[node]?.reserved -= need
+            accounts[node]?.free -= need
+        }
+    }
+}
+
+/// The space that one transaction needs on the owners of the keys that it writes.
+struct SpaceClaim {
+    /// The net growth of each owner's data in bytes, which may be negative.
+    private(set) var growth: [NodeID: Int] = [:]
+    /// The most that the transaction appends to any owner's log; 0 for a small removal.
+    private var logBytes = 0
+    /// The distinct sets of owners of the written keys, each with the rule for its quorums.
+    private var ownerSets: [(owners: [NodeID], rule: QuorumRule)] = []
+    var granted: [NodeID] = []
+    var refused: [NodeID] = []
+    /// The owners that were asked for their free space and have not replied.
+    var pending: [NodeID] = []
+
+    init() {}
+
+    /// Creates the claim for writing `records` over values of the given sizes.
+    init(
+        _ records: [Record], replacing sizes: [Key: Int], _ admission: WriteAdmission,
+        _ context: borrowing NodeContext
+    ) {
+        var (keyBytes, chunkBytes) = (0, 0)
+        for record in records {
+            let bytes = Self.recordOverhead + record.key.bytes.count + record.value.count
+            if record.contentType.isChunk { chunkBytes += bytes } else { keyBytes += bytes }
+        }
+        // Everything but the chunks is written twice, because the commit record holds a copy.
+        if admission != .removal || keyBytes > Self.maxSmallRemoval {
+            logBytes = 2 * keyBytes + chunkBytes
+        }
+        for record in records where !record.contentType.isChunk {
+            let partition = Partition(of: record.key)
+            let owners = context.topology?.owners(of: partition) ?? []
+            let rule = context.quorumRule(of: partition)
+            if !ownerSets.contains(where: { $0 == (owners, rule) }) {
+                ownerSets.append((owners, rule))
+            }
+            let bytes = Self.size(of: record) - (sizes[record.key] ?? 0)
+            for owner in owners { growth[owner, default: 0] += bytes }
+        }
+    }
+
+    /// Approximate bytes that a record's header and index entry take.
+    private static let recordOverhead = 48
+
+    /// The size up to which a removal relies on the disk reserve without asking the owners.
+    private static let maxSmallRemoval = 128 << 10
+
+    func need(on owner: NodeID) -> ReplicaSpace {
+        ReplicaSpace(memory: max(0, growth[owner] ?? 0), log: logBytes)
+    }
+
+    /// The memory that a value takes. Chunks count as part of their collection.
+    static func size(of record: Record) -> Int {
+        guard record.kind == .value, !record.contentType.isChunk else { return 0 }
+        let bytes =
+            record.contentType.isChunked ? StoredValue(record).dataSize : record.value.count
+        return recordOverhead + record.key.bytes.count + bytes
+    }
+
+    /// Whether enough owners of every key have the space.
+    func isGranted(at level: Consistency) -> Bool {
+        ownerSets.allSatisfy { owners, rule in
+            owners.count { granted.contains($0) }
+                >= level.required(of: owners.count, under: rule)
+        }
+    }
+}
+
+extension LocalReplica {
+    /// The space that this replica has left for the writes of transactions.
+    package func freeSpace(_ context: borrowing NodeContext) -> ReplicaSpace {
+        ReplicaSpace(memory: freeMemory(context), log: store.segmentLog?.freeBytes ?? .max)
+    }
+
+    /// The number of bytes by which this replica's data may still grow. A store that evicts, or
+    /// that can still move values to disk, makes room for as much as it can hold.
+    private func freeMemory(_ context: borrowing NodeContext) -> Int {
+        // The disk is full.
+        if store.isShortOfSpace, !store.isFull { return 0 }
+        guard let capacity = store.maxUsedBytes else { return .max }
+        // Eviction is suspended while the members' settings differ.
+        let evicts = context.limits.eviction == .s3fifo && store.evictionMode == .evicting
+        let makesRoom = evicts || isPersistent && !store.isFull
+        return makesRoom ? capacity : max(0, capacity - store.usedBytes)
+    }
+}

@@ -1,0 +1,123 @@
+package import GrepvineDataTypes
+import GrepvineDistCore
+
+extension Transaction {
+    /// The distinct keys that are known before execution: key arguments and watched keys.
+    var keys: [Key] {
+        var named: [Key] = []
+        var database = database
+        switch body {
+        case .commands(let commands):
+            for command in commands {
+                database = Self.selectedDatabase(command) ?? database
+                named += Self.keys(of: command, in: database)
+            }
+        case .command(let command): named = Self.keys(of: command, in: database)
+        case .script(_, let keys, _):
+            named = keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+        }
+        // Invalid keys are skipped here and rejected when accessed, because a script may
+        // use a `KEYS` entry only as a string.
+        var seen: Set<Key> = []
+        return (named + watched.keys.sorted()).filter {
+            Key.isValid($0.bytes) && seen.insert($0).inserted
+        }
+    }
+
+    /// The total size of the commands or the script's arguments in bytes.
+    var size: Int {
+        switch body {
+        case .commands(let commands): commands.joined().reduce(0) { $0 + $1.count }
+        case .command(let arguments), .script(_, _, let arguments):
+            arguments.reduce(0) { $0 + $1.count }
+        }
+    }
+
+    /// Whether the transaction replaces its keys whatever they contain, so that their values need
+    /// not be kept in memory.
+    var isBlind: Bool {
+        guard case .command(let command) = body else { return false }
+        return ["mset", "del", "unlink"].contains(Self.name(of: command))
+    }
+
+    private static func name(of command: [[UInt8]]) -> String {
+        String(decoding: command[0], as: UTF8.self).lowercasedKeyword
+    }
+
+    private static func keys(of command: [[UInt8]], in database: Int) -> [Key] {
+        if let keys = scriptKeys(of: command) {
+            return keys.map { Key(DatabaseKeyPrefix.prefix(database) + $0) }
+        }
+        return TransactionContext.keyPositions(of: command).map { Key(command[$0]) }
+    }
+
+    /// Returns the `KEYS` of a well-formed EVAL or EVAL_RO, and nil for any other command.
+    private static func scriptKeys(of command: [[UInt8]]) -> ArraySlice<[UInt8]>? {
+        guard command.count > 2, ["eval", "eval_ro"].contains(name(of: command)),
+            let count = Int64(decimal: command[2]), (0...Int64(command.count - 3)).contains(count)
+        else { return nil }
+        return command[3..<3 + Int(count)]
+    }
+
+    /// Returns the database that a valid SELECT selects, and nil for any other command.
+    package static func selectedDatabase(_ command: [[UInt8]]) -> Int? {
+        guard command.count == 2, name(of: command) == "select",
+            let number = Int(String(decoding: command[1], as: UTF8.self)),
+            (0..<DatabaseKeyPrefix.count).contains(number)
+        else { return nil }
+        return number
+    }
+
+    /// Executes the transaction and returns its reply. A command that fails leaves no changes and
+    /// does not roll back the other commands.
+    ///
+    /// - Parameter guess: Supplies provisional values for keys that a script accesses but that have
+    ///   not been read. The script continues with them only to discover which other keys it needs.
+    func run(
+        in transactionContext: inout TransactionContext, engine: (any ScriptEngine)?,
+        guess: ScriptAssumption
+    ) -> CommandReply {
+        switch body {
+        case .command(let command):
+            return perform(command, in: &transactionContext, engine, guess)
+        case .commands(let commands):
+            var replies: [CommandReply] = []
+            while replies.count < commands.count {
+                let rest = commands[replies.count...]
+                let batch = Array(rest.prefix(while: TransactionContext.isSingleKeyCommand))
+                replies += transactionContext.perform(singleKeyCommands: batch)
+                guard let next = rest.dropFirst(batch.count).first else { break }
+                replies.append(perform(next, in: &transactionContext, engine, guess))
+                transactionContext.deferMissingChunks()
+            }
+            transactionContext.requestDeferredChunks()
+            return .array(replies)
+        case .script(let text, let keys, let arguments):
+            return engine?.run(
+                text, keys: keys, arguments: arguments[...], in: &transactionContext,
+                assuming: guess)
+                ?? .error(ScriptError.noEngine)
+        }
+    }
+
+    private func perform(
+        _ command: [[UInt8]], in transactionContext: inout TransactionContext,
+        _ engine: (any ScriptEngine)?,
+        _ assume: ScriptAssumption
+    ) -> CommandReply {
+        if let database = Self.selectedDatabase(command) {
+            transactionContext.database = database
+            return .ok
+        }
+        guard let keys = Self.scriptKeys(of: command) else {
+            return transactionContext.perform(command)
+        }
+        guard !transactionContext.isIncomplete else { return .null }
+        transactionContext.isReadOnly = Self.name(of: command) == "eval_ro"
+        // The engine decides whether the script's writes are kept.
+        return engine?.run(
+            command[1], keys: Array(keys), arguments: command[keys.endIndex...],
+            in: &transactionContext, assuming: assume)
+            ?? .error(ScriptError.noEngine)
+    }
+}

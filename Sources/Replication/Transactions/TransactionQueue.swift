@@ -1,0 +1,116 @@
+import GrepvineDistCore
+
+/// The order in which the transactions of one node start (design decision 0064). Transactions that
+/// declare a common key run one after another in order of arrival, so that they never conflict.
+/// The total size of the running transactions is bounded too.
+package struct TransactionQueue {
+    private struct Entry {
+        let keys: [Key]
+        let weight: Int
+        /// Number of keys on which an earlier transaction is queued or running.
+        var blockedKeys = 0
+        var isRunning = false
+    }
+
+    /// Bound on the weight of the running transactions. A heavier transaction runs alone.
+    private static let maxRunningWeight = 16_384
+    /// Transactions up to this weight do not wait for the running ones to get lighter.
+    private static let maxLightWeight = 16
+
+    private var entries: [UInt64: Entry] = [:]
+    private var byKey: [Key: [UInt64]] = [:]
+    /// The transactions that are first in the queues of all their keys, and have not started.
+    private var light: ArraySlice<UInt64> = []
+    private var heavy: ArraySlice<UInt64> = []
+    private var runningWeight = 0
+
+    package var hasReady: Bool { !light.isEmpty || canStartHeavy }
+
+    private var canStartHeavy: Bool {
+        guard let first = heavy.first, let entry = entries[first] else { return false }
+        return runningWeight == 0 || runningWeight + entry.weight <= Self.maxRunningWeight
+    }
+
+    /// Adds a transaction with distinct `keys`. See `RunningTransaction.weight`.
+    mutating func add(_ id: UInt64, keys: [Key], weight: Int) {
+        var entry = Entry(keys: keys, weight: weight)
+        for key in keys {
+            if byKey[key] != nil { entry.blockedKeys += 1 }
+            byKey[key, default: []].append(id)
+        }
+        entries[id] = entry
+        if entry.blockedKeys == 0 { markReady(id, weight: weight) }
+    }
+
+    private mutating func markReady(_ id: UInt64, weight: Int) {
+        if weight <= Self.maxLightWeight { light.append(id) } else { heavy.append(id) }
+    }
+
+    /// Returns a transaction that may start, which counts as running from now on.
+    package mutating func takeReady() -> UInt64? {
+        guard let id = light.popFirst() ?? (canStartHeavy ? heavy.popFirst() : nil),
+            let weight = entries[id]?.weight
+        else { return nil }
+        entries[id]?.isRunning = true
+        if weight > Self.maxLightWeight { runningWeight += weight }
+        return id
+    }
+
+    /// Whether another transaction waits for a running one.
+    func hasSuccessors(_ id: UInt64) -> Bool {
+        entries[id]?.keys.contains { byKey[$0]?.last != id } ?? false
+    }
+
+    /// Returns the transactions that can run directly after a running one, in order. Each shares a
+    /// key with it, and waits only for it and for the earlier transactions of the result.
+    ///
+    /// - Parameters:
+    ///   - limit: How far the queue of each key is examined.
+    ///   - accepts: Whether to add a transaction that qualifies.
+    func followers(of id: UInt64, atMost limit: Int, accepts: (UInt64) -> Bool) -> [UInt64] {
+        guard let leader = entries[id], leader.isRunning else { return [] }
+        // The number of chosen transactions at the front of each key's queue.
+        var chosen = Dictionary(uniqueKeysWithValues: leader.keys.map { ($0, 1) })
+        var followers: [UInt64] = []
+        for key in leader.keys {
+            let queue = (byKey[key] ?? []).prefix(limit)
+            for next in queue.dropFirst(chosen[key] ?? 1) {
+                guard let keys = entries[next]?.keys,
+                    keys.allSatisfy({ byKey[$0]?[chosen[$0] ?? 0] == next }), accepts(next)
+                else { break }
+                for key in keys { chosen[key, default: 0] += 1 }
+                followers.append(next)
+            }
+        }
+        return followers
+    }
+
+    /// Removes a queued or running transaction. Returns the transactions that waited only for it.
+    @discardableResult
+    mutating func remove(_ id: UInt64) -> [UInt64] {
+        guard let entry = entries.removeValue(forKey: id) else { return [] }
+        if !entry.isRunning {
+            light.removeAll { $0 == id }
+            heavy.removeAll { $0 == id }
+        } else if entry.weight > Self.maxLightWeight {
+            runningWeight -= entry.weight
+        }
+        let unblocked = entry.keys.compactMap { leave($0, id) }
+        for next in unblocked { markReady(next, weight: entries[next]?.weight ?? 0) }
+        if entries.isEmpty { self = TransactionQueue() }
+        return unblocked
+    }
+
+    /// Removes a transaction from one key's queue. Returns its successor if that may now start.
+    private mutating func leave(_ key: Key, _ id: UInt64) -> UInt64? {
+        guard let position = byKey[key]?.firstIndex(of: id) else { return nil }
+        byKey[key]?.remove(at: position)
+        guard let next = byKey[key]?.first else {
+            byKey[key] = nil
+            return nil
+        }
+        guard position == 0 else { return nil }
+        entries[next]?.blockedKeys -= 1
+        return entries[next]?.blockedKeys == 0 ? next : nil
+    }
+}

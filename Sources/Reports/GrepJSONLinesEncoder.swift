@@ -1,0 +1,177 @@
+package import GrepvineDistCore
+import GrepvineJSON
+package import GrepvineTransport
+
+/// Encodes grep hits as JSON Lines. Keys and lines that are not valid UTF-8 are written in Base64,
+/// as in ripgrep.
+package struct GrepJSONLinesEncoder {
+    /// The maximum number of match ranges in a record. A record is written in one step, and the
+    /// ranges of `.` take 18 times the size of their line, which can exceed the limit on output.
+    static let maxMatches = 10_000
+
+    private let output: GrepQuery.Output
+    /// Whether each record has the version of its document, as in a followed grep.
+    private let includesVersions: Bool
+    private var hits = HitList()
+    private var nextHit = 0
+    /// The offset of the next line in the lines of that hit.
+    private var nextLine = 0
+    /// The encoded version of that hit; empty without `includesVersions`.
+    private var versionMember: [UInt8] = []
+    private var summary: GrepSummary?
+    private var elapsed = Duration.zero
+    private var documents = 0
+    private var matchingLines = 0
+    /// True once the summary has been written.
+    package private(set) var isFinished = false
+
+    package init(_ output: GrepQuery.Output, includesVersions: Bool = false) {
+        (self.output, self.includesVersions) = (output, includesVersions)
+    }
+
+    /// Starts the next batch. The previous batch must have been written completely.
+    package mutating func startBatch(_ batch: GrepBatch, elapsed: Duration) {
+        (hits, nextHit, nextLine) = (batch.hits, 0, 0)
+        (summary, self.elapsed) = (batch.summary, elapsed)
+        documents += hits.count
+        matchingLines &+= hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines }
+    }
+
+    /// True if the current batch is the last one.
+    package var hasSummary: Bool { summary != nil }
+
+    package var hasMore: Bool { nextHit < hits.count || (summary != nil && !isFinished) }
+
+    /// The approximate size of the current batch, in bytes.
+    package var batchSize: Int { hits.size }
+
+    /// Appends records until `buffer` holds `limit` bytes or the current batch is exhausted.
+    package mutating func append(to buffer: inout IOBuffer, upTo limit: Int) {
+        let hits = hits
+        hits.bytes.withUnsafeBytes { bytes in
+            while nextHit < hits.count, buffer.count < limit {
+                let hit = hits.entries[nextHit]
+                let key = hit.key(in: bytes)
+                if includesVersions { versionMember = Array(#","version":"\#(hit.version)""#.utf8) }
+                switch output {
+                case .lines:
+                    let lines = hit.lines(in: bytes)
+                    guard append(lines, of: key, to: &buffer, upTo: limit) else { return }
+                case .lineCounts, .matchCounts:
+                    buffer.append(#"{"type":"count""#)
+                    append(key: key, to: &buffer)
+                    buffer.append(#","lines":"#)
+                    buffer.append(decimal: Int64(hit.totals.matchingLines))
+                    buffer.append("}\n")
+                case .keys, .keysWithoutMatch:
+                    buffer.append(#"{"type":"document""#)
+                    append(key: key, to: &buffer)
+                    buffer.append("}\n")
+                }
+                nextHit += 1
+            }
+        }
+        if nextHit == hits.count { appendSummary(to: &buffer) }
+    }
+
+    /// Appends the remaining lines of a hit. Returns false if the limit was reached first.
+    private mutating func append(
+        _ lines: UnsafeRawBufferPointer, of key: UnsafeRawBufferPointer, to buffer: inout IOBuffer,
+        upTo limit: Int
+    ) -> Bool {
+        var reader = HitLineReader(UnsafeRawBufferPointer(rebasing: lines[nextLine...]))
+        while buffer.count < limit, !reader.isAtEnd, let line = reader.next() {
+            append(line, of: key, to: &buffer)
+        }
+        nextLine = reader.isAtEnd ? 0 : lines.count - reader.remaining
+        return reader.isAtEnd
+    }
+
+    private func append(
+        _ line: HitLineReader.Line, of key: UnsafeRawBufferPointer, to buffer: inout IOBuffer
+    ) {
+        if line.isMatch {
+            buffer.append(#"{"type":"match""#)
+        } else {
+            buffer.append(#"{"type":"context""#)
+        }
+        append(key: key, to: &buffer)
+        buffer.append(#","line":"#)
+        buffer.append(decimal: Int64(line.number))
+        buffer.append(#","offset":"#)
+        buffer.append(decimal: Int64(line.offset))
+        Self.append(line.text, as: #","text":""#, orBase64: #","bytes":""#, to: &buffer)
+        buffer.append(#","matches":"#)
+        if line.text.count >= Self.maxMatches, Self.exceedsLimit(line.matches) {
+            let pairs = line.matches.prefix(Self.maxMatches).map {
+                "[\($0.lowerBound),\($0.upperBound)]"
+            }
+            buffer.append(Array("[\(pairs.joined(separator: ","))]".utf8))
+            buffer.append(#","matches_truncated":true"#)
+        } else {
+            buffer.append(json: line.matches)
+        }
+        buffer.append("}\n")
+    }
+
+    private static func exceedsLimit(_ matches: HitLineReader.Matches) -> Bool {
+        matches.dropFirst(maxMatches).contains { _ in true }
+    }
+
+    private func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
+        Self.append(key, as: #","key":""#, orBase64: #","key_bytes":""#, to: &buffer)
+        if includesVersions { buffer.append(versionMember) }
+    }
+
+    /// Appends a string member. `name` and `binaryName` run from the comma to the opening quote.
+    @inline(__always)
+    private static func append(
+        _ data: UnsafeRawBufferPointer, as name: StaticString, orBase64 binaryName: StaticString,
+        to buffer: inout IOBuffer
+    ) {
+        let start = buffer.count
+        buffer.append(name)
+        if !buffer.append(escapingJSON: data) {
+            var encoded: [UInt8] = []
+            Base64.append(Array(data), to: &encoded)
+            buffer.truncate(to: start)
+            buffer.append(binaryName)
+            buffer.append(encoded)
+        }
+        buffer.append(UInt8(ascii: "\""))
+    }
+
+    private mutating func appendSummary(to buffer: inout IOBuffer) {
+        guard let summary, !isFinished else { return }
+        isFinished = true
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", "summary")
+            json.member("complete", summary.isComplete)
+            json.array("missing") { json in
+                for partition in summary.missing { json.value(Int(partition.number)) }
+            }
+            json.member("reasons", summary.reasonNames)
+            json.member("deadline_passed", summary.deadlinePassed)
+            json.member("limit_reached", summary.limitReached)
+            json.member("cursor", summary.cursor.map { "\($0)" })
+            json.member("documents", documents)
+            json.member("lines", matchingLines)
+            json.member("documents_searched", summary.documentsSearched)
+            json.member("bytes_searched", summary.bytesSearched)
+            json.member("elapsed_ms", elapsed.wholeMilliseconds)
+        }
+        buffer.append(bytes)
+    }
+
+    /// The last record of a response that failed midway. It replaces the summary.
+    package static func failure(_ failure: Failure) -> [UInt8] {
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("type", "error")
+            json.member("code", failure.code.rawValue)
+            json.member("detail", failure.message)
+        }
+        return bytes
+    }
+}

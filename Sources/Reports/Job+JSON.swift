@@ -1,0 +1,45 @@
+package import GrepvineDistCore
+package import GrepvineJSON
+
+/// The JSON form of a job, for `/v1/jobs` and `grepvine jobs --json`.
+extension Job {
+    /// Writes the members of the job's object.
+    ///
+    /// - Parameter now: The time of the report, at which a lease may have ended.
+    package func writeMembers(to json: inout JSONWriter, at now: WallTime) {
+        json.member("id", id)
+        json.member("kind", specification.kind)
+        json.member("subject", subject)
+        json.member("owner", owner.name)
+        json.member("state", state.rawValue)
+        json.member("created", createdAt.rfc3339)
+        json.member("updated", updatedAt.rfc3339)
+        let counts = counts
+        json.member("applied", counts.applied)
+        json.member("skipped", counts.skipped)
+        json.member("rejected", counts.rejected)
+        if case .grep(let work) = specification {
+            json.member("expected", work.expectedCount)
+        } else {
+            json.null("expected")
+        }
+        json.object("parts") { json in
+            json.member("total", parts.count)
+            json.member("done", doneParts)
+            json.member("waiting", waitingParts(at: now))
+            json.member("repeated", repeatedParts)
+        }
+        json.objects("workers", of: workers(at: now)) { json, worker in
+            json.member("name", worker.name)
+            json.member("active", worker.isActive)
+            json.member("parts_done", worker.doneParts)
+            json.member("applied", worker.counts.applied)
+        }
+        json.objects("errors", of: errors) { json, error in
+            json.member("worker", error.worker)
+            json.member("code", error.code)
+            json.member("count", error.count)
+            json.member("message", error.message)
+        }
+    }
+}

@@ -1,0 +1,298 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+package import GrepvineTransport
+
+/// The outcome of `Node.logIn`.
+package enum LoginResult: Hashable, Sendable {
+    case accepted
+    case refused(Failure)
+    /// A response to the request follows. Unless it is a failure, the front end then calls
+    /// `Node.completeLogin`.
+    case pending
+}
+
+/// The component that knows the users and tokens, and decides who a connection is (design decision
+/// 0075).
+package struct AccessControl {
+    package private(set) var table = AccountTable()
+    package var log = AccessLog()
+    private var logins = LoginQueue()
+    package var changes = AccountChangeQueue()
+    /// The account of each connection that counts towards a limit, and their number by account.
+    private var sessions: [UInt64: String] = [:]
+    private var connectionCounts: [String: Int] = [:]
+    private var nextExpiry: WallTime?
+
+    package init() {}
+
+    /// Returns a user, for ACL GETUSER.
+    package func user(named name: String) -> Account? {
+        table.entries[name].flatMap { $0.account.isToken ? nil : $0.account }
+    }
+
+    /// All users, sorted by name.
+    package var users: [Account] { table.sorted.filter { !$0.isToken } }
+
+    /// Loads the accounts of a topology that was just adopted.
+    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: inout NodeContext)
+    {
+        guard new.settings.accounts != old?.settings.accounts ?? [:] else { return }
+        table.load(new.settings.accounts, now: context.now.instant)
+        logins.forgetPasswords(notIn: table)
+        announceChange(&context)
+    }
+
+    /// Periodic work: expires tokens and answers the logins that were delayed.
+    package mutating func tick(_ context: inout NodeContext) {
+        if let nextExpiry, nextExpiry <= context.now.wall { announceChange(&context) }
+        logins.release(table, &log, &context)
+    }
+
+    package mutating func sessionClosed(_ session: UInt64) {
+        release(session)
+        logins.cancel(session)
+    }
+
+    /// Continues the login whose task has finished, or returns the change that it has completed.
+    package mutating func handle(_ result: CredentialTask.Result, _ context: inout NodeContext)
+        -> AccountChangeQueue.Pending?
+    {
+        if let change = changes.complete(with: result) { return change }
+        logins.finish(result, table, now: context.now.instant)
+        tick(&context)
+        return nil
+    }
+
+    private mutating func announceChange(_ context: inout NodeContext) {
+        nextExpiry = table.nextExpiry(after: context.now.wall)
+        context.effects.append(.accessChanged)
+    }
+
+    /// The `default` user, if connections have its rights without logging in.
+    package func anonymousEntry(_ context: borrowing NodeContext) -> AccountTable.Entry? {
+        guard !context.configuration.requiresAuthentication,
+            let entry = table.active(Account.defaultName, at: context.now.wall),
+            entry.account.acceptsAnyPassword
+        else { return nil }
+        return entry
+    }
+
+    /// Gives the caller the rights of an account, unless that has too many connections.
+    private mutating func admit(
+        _ caller: inout Caller, as entry: AccountTable.Entry, by proof: Caller.Proof
+    )
+        -> Failure?
+    {
+        let name = entry.account.name
+        if sessions[caller.session] != name {
+            if let limit = entry.account.limits.connections,
+                connectionCounts[name, default: 0] >= limit
+            {
+                return Failure(
+                    .rateLimited,
+                    "user \(name) has reached its limit of \(limit) connections to this node")
+            }
+            release(caller.session)
+            sessions[caller.session] = name
+            connectionCounts[name, default: 0] += 1
+        }
+        caller.assume(entry, by: proof)
+        return nil
+    }
+
+    /// Stops counting a connection towards its account's limit.
+    private mutating func release(_ session: UInt64) {
+        guard let name = sessions.removeValue(forKey: session) else { return }
+        let count = connectionCounts[name, default: 1] - 1
+        connectionCounts[name] = count > 0 ? count : nil
+    }
+}
+
+/// Authentication and authorisation, for all front ends.
+extension AccessControl {
+    /// Returns the caller of a new connection. It is authenticated if its certificate names a
+    /// user, or if the node serves anonymous clients.
+    package mutating func openCaller(
+        _ origin: ConnectionOrigin, session: UInt64, _ context: inout NodeContext
+    ) -> Caller {
+        var caller = Caller(origin: origin, session: session)
+        release(session)
+        switch origin.certificate {
+        case .node: caller.assume(.builtIn(Account.nodeName), by: .builtIn)
+        case .user(Account.administratorName):
+            caller.assume(.builtIn(Account.administratorName), by: .builtIn)
+        case .user(let name):
+            guard let entry = table.active(name, at: context.now.wall), entry.encoded != nil,
+                !entry.account.isToken
+            else { break }
+            _ = admit(&caller, as: entry, &context)
+            return caller
+        case nil: break
+        }
+        if !caller.isAuthenticated, let entry = anonymousEntry(context) {
+            _ = admit(&caller, as: entry, by: .anonymous(isProvisional: context.topology == nil))
+        }
+        return caller
+    }
+
+    /// Checks a password or token. A caller keeps its identity if the login fails.
+    package mutating func logIn(
+        _ caller: inout Caller, _ credentials: Credentials, _ id: RequestID,
+        _ context: inout NodeContext
+    )
+        -> LoginResult
+    {
+        let digest = SHA256.digest(of: credentials.secret)
+        var name = credentials.user.flatMap { $0.isEmpty ? nil : $0 } ?? Account.defaultName
+        var entry = table.active(name, at: context.now.wall)
+        if entry?.account.isToken == true { entry = nil }
+        let isOpen =
+            name == Account.defaultName && credentials.tokenID == nil
+            && anonymousEntry(context) != nil
+        guard context.topology != nil || isOpen else { return .refused(Self.usersUnknown) }
+        if name == Account.defaultName, let token = credentials.tokenID {
+            entry = table.active(Account.tokenPrefix + token, at: context.now.wall)
+            if let entry, entry.account.secretDigest == digest {
+                return accept(&caller, as: entry, &context)
+            }
+            (name, entry) = ("", nil)
+        } else if let entry, entry.account.acceptsAnyPassword,
+            !context.configuration.requiresAuthentication
+        {
+            guard context.topology == nil else { return accept(&caller, as: entry, &context) }
+            // The cluster may turn out to have a password, which then ends this login.
+            return admit(&caller, as: entry, by: .anonymous(isProvisional: true))
+                .map(LoginResult.refused) ?? .accepted
+        }
+        // Longer names do not exist, and need not be remembered in full.
+        let source = LoginQueue.Source(
+            host: caller.origin.host, user: String(decoding: name.utf8.prefix(256), as: UTF8.self))
+        let result = logins.begin(
+            source, digest: digest, for: entry?.account, address: caller.origin.address, id,
+            &context)
+        guard result == .accepted, let entry else { return result }
+        return accept(&caller, as: entry, &context)
+    }
+
+    /// Completes a pending login that was answered with success. Returns a failure if the user has
+    /// too many connections, or was removed meanwhile.
+    package mutating func completeLogin(_ caller: inout Caller, _ context: inout NodeContext)
+        -> Failure?
+    {
+        guard let login = logins.accepted.removeValue(forKey: caller.session),
+            let entry = table.active(login.name, at: context.now.wall),
+            entry.account.generation == login.generation
+        else { return LoginQueue.wrongCredentials }
+        guard case .refused(let failure) = accept(&caller, as: entry, &context) else { return nil }
+        return failure
+    }
+
+    /// Returns the failure for a caller that `authorize` has refused.
+    package func failure(
+        for denial: AccessDenial, of caller: Caller, _ context: borrowing NodeContext
+    ) -> Failure {
+        let awaitsUser =
+            context.topology == nil && !caller.isAuthenticated && caller.origin.certificate != nil
+        return awaitsUser ? Self.usersUnknown : denial.failure(user: caller.name)
+    }
+
+    /// A node without a topology cannot tell valid credentials from wrong ones. Clients retry after
+    /// this failure, whereas they give up on credentials that are called wrong.
+    private static let usersUnknown = Failure(
+        .notReady, "this node has not joined a cluster yet, so it cannot check credentials")
+
+    /// Decides whether the caller may perform the operation, and records a refusal. Every front end
+    /// calls it before it acts on a request (rule U1).
+    ///
+    /// - Parameters:
+    ///   - scene: The context for ACL LOG: `toplevel`, `multi` or `lua`.
+    ///   - isRepeated: Whether the request was counted towards the rate limit before, as at EXEC.
+    /// - Returns: The reason for refusing; nil if the operation is allowed.
+    @inline(__always)
+    package mutating func authorize(
+        _ caller: inout Caller, _ operation: @autoclosure () -> Operation,
+        in scene: String, isRepeated: Bool, _ context: inout NodeContext
+    ) -> AccessDenial? {
+        if caller.isUnrestricted { return nil }
+        guard caller.isAuthenticated else { return .unauthenticated }
+        if let denial = caller.permissions.denial(of: operation()) {
+            record(denial, of: caller, in: scene, &context)
+            return denial
+        }
+        guard !isRepeated, let budget = caller.budget, !budget.take(now: context.now.instant) else {
+            return nil
+        }
+        context.metrics.access.limitedRequests += 1
+        return .rateLimited(budget.rate)
+    }
+
+    /// Counts a refusal and adds it to ACL LOG.
+    package mutating func record(
+        _ denial: AccessDenial, of caller: Caller, in scene: String, _ context: inout NodeContext
+    ) {
+        let entry: (reason: String, object: [UInt8])
+        switch denial {
+        case .command(let name): entry = ("command", Array(name.utf8))
+        case .database: entry = ("database", [])
+        case .key(let key): entry = ("key", key)
+        case .channel(let channel): entry = ("channel", channel)
+        case .unauthenticated, .rateLimited: return
+        }
+        context.metrics.access.deniedRequests += 1
+        log.record(
+            entry.reason, entry.object, context: scene, user: caller.name,
+            address: caller.origin.address, at: context.now.wall)
+    }
+
+    /// Gives the caller the current rights of its account. Returns false if that was removed,
+    /// disabled or has expired; the front end then closes the connection (rule U2).
+    package mutating func revalidate(_ caller: inout Caller, _ context: inout NodeContext) -> Bool {
+        var entry = table.active(caller.name, at: context.now.wall)
+        switch caller.proof {
+        case .none, .builtIn: return true
+        case .anonymous(let isProvisional):
+            if isProvisional { entry = anonymousEntry(context) }
+        case .account(let generation):
+            if entry?.account.generation != generation { entry = nil }
+        }
+        guard let entry else {
+            context.metrics.access.revokedConnections += 1
+            release(caller.session)
+            caller = Caller(origin: caller.origin, session: caller.session)
+            return false
+        }
+        caller.assume(entry, by: caller.proof)
+        return true
+    }
+
+    private mutating func accept(
+        _ caller: inout Caller, as entry: AccountTable.Entry, _ context: inout NodeContext
+    )
+        -> LoginResult
+    {
+        if let failure = admit(&caller, as: entry, &context) { return .refused(failure) }
+        context.metrics.access.logins += 1
+        return .accepted
+    }
+
+    private mutating func admit(
+        _ caller: inout Caller, as entry: AccountTable.Entry, _ context: inout NodeContext
+    ) -> Failure? {
+        let proof = Caller.Proof.account(generation: entry.account.generation)
+        let failure = admit(&caller, as: entry, by: proof)
+        if failure != nil { context.metrics.access.limitedRequests += 1 }
+        return failure
+    }
+}
+
+extension NodeContext {
+    /// Logs an administrative action with its user. `action` must hold no secret.
+    package mutating func audit(_ action: String, by caller: Caller) {
+        log(
+            .info, "audit",
+            [
+                "user": .text(caller.name), "address": .text(caller.origin.address),
+                "action": .text(String(action.prefix(512))),
+            ])
+    }
+}

@@ -1,0 +1,47 @@
+package import GrepvineDistCore
+import GrepvineReplication
+
+/// The identity and rights of one client connection. Its front end stores it, and only the node
+/// changes it.
+package struct Caller {
+    /// The kind of proof that a caller gave.
+    enum Proof: Equatable {
+        case none
+        /// None was needed. `isProvisional` if the node did not know the cluster's users yet.
+        case anonymous(isProvisional: Bool)
+        /// The certificate of the administrator or of a node.
+        case builtIn
+        /// A password, a token or a certificate for the account of this generation.
+        case account(generation: UInt64)
+    }
+
+    package let origin: ConnectionOrigin
+    package let session: UInt64
+    /// The name of the user, or `token:` and the ID of the token.
+    package private(set) var name = Account.defaultName
+    package private(set) var permissions = Permissions.none
+    package private(set) var limits = AccountLimits()
+    /// Whether the caller has all rights and no limits, so that no check can fail.
+    package private(set) var isUnrestricted = false
+    /// The rights under which a plain GET or SET certainly passes `Node.authorize`: none if the
+    /// account has a request limit. For other keys, a front end takes its general path, which makes
+    /// that call.
+    package private(set) var fastPath = Permissions.none
+    private(set) var proof = Proof.none
+    /// The requests that the account may still make; nil if there is no limit.
+    private(set) var budget: RequestBudget?
+
+    /// Creates a caller that has not authenticated.
+    package init(origin: ConnectionOrigin, session: UInt64) {
+        (self.origin, self.session) = (origin, session)
+    }
+
+    package var isAuthenticated: Bool { proof != .none }
+
+    mutating func assume(_ entry: AccountTable.Entry, by proof: Proof) {
+        (name, permissions, limits) = (entry.account.name, entry.permissions, entry.account.limits)
+        (self.proof, budget) = (proof, entry.budget)
+        fastPath = budget == nil ? permissions : .none
+        isUnrestricted = permissions.isUnrestricted && limits == AccountLimits()
+    }
+}

@@ -1,0 +1,265 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+import GrepvineStorage
+
+/// The component that coordinates batches of documents (design decision 0080). Their writes start
+/// in the order of arrival and share one session, so `PerKeySequencer` keeps those of a key in
+/// order.
+package struct IngestQueue {
+    /// The maximum number of writes in flight. More would no longer fit the CPU's cache.
+    static let maxPendingWrites = 2048
+    /// The maximum while this many requests are on the general path, as at ONE or ALL. Each costs
+    /// many times more there, and writes that wait beyond the retry timeout are sent again.
+    static let maxPendingGeneralWrites = 256
+    /// The maximum number of documents that one turn of the event loop starts.
+    static let sliceCount = 1024
+    /// The size in bytes after which a turn of the event loop starts no further document.
+    static let sliceSize = 512 << 10
+    /// How long a batch may take to start all of its writes.
+    static let timeout = Duration.seconds(30)
+
+    package private(set) var batches: [RunningIngest] = []
+    /// The total size of the batches in bytes.
+    package private(set) var bytes = 0
+    private(set) var pendingWrites = 0
+    /// The documents and bytes that may still start in this turn of the event loop.
+    private var slice = (count: 0, size: 0)
+    /// The time at which this node last generated a key stem, in 1/65,536 of a millisecond.
+    private var lastStemTime: UInt64 = 0
+    /// The HTTP requests that `--ingest-rate` still allows; nil before the first.
+    private var budget: RequestBudget?
+    /// When a batch or a request was last refused because of overload or for lack of space.
+    var lastRefusal: Instant?
+    private var lastID: UInt64 = 0
+
+    package init() {}
+
+    /// The position of the oldest batch that has documents to start.
+    package var current: Int? { batches.indices.first { batches[$0].hasUnstartedDocuments } }
+
+    /// Returns a stem for generated keys that no node has used before. Stems sort by time.
+    ///
+    /// - Parameter tag: Eight bytes that take the place of the node's identity.
+    package mutating func nextKeyStem(tag: [UInt8]?, _ context: borrowing NodeContext) -> [UInt8] {
+        func bytes(of word: UInt64) -> [UInt8] { withUnsafeBytes(of: word.bigEndian) { Array($0) } }
+        let now = UInt64(max(0, context.now.wall.milliseconds)) << 16
+        lastStemTime = max(lastStemTime + 1, now | UInt64(context.now.wallFraction))
+        let tag = tag ?? bytes(of: NodeContext.origin(context.id, context.bootEpoch))
+        return Array("\(bytes(of: lastStemTime).hexadecimal)-\(tag.hexadecimal)-".utf8)
+    }
+
+    /// Counts an HTTP request towards `--ingest-rate`. Returns a failure if it exceeds the rate.
+    package mutating func admitRequest(_ context: inout NodeContext) -> Failure? {
+        let rate = context.configuration.ingest.rate
+        guard rate > 0 else { return nil }
+        let budget = self.budget ?? RequestBudget(rate: rate, now: context.now.instant)
+        self.budget = budget
+        guard !budget.take(now: context.now.instant) else { return nil }
+        context.metrics.ingest.limitedRequests += 1
+        let cause = "this node is limited to \(rate) ingest requests per second (ingest-rate)"
+        return Failure(.rateLimited, cause: cause, outcome: .notApplied)
+    }
+
+    /// Returns whether space is so short that a request with generated keys must be read to its end
+    /// before its first write (design decision 0121). This node's free space stands for that of
+    /// every member, because such keys spread evenly.
+    ///
+    /// - Parameters:
+    ///   - size: The bytes of the documents so far, each with the prefix of its key.
+    ///   - count: The number of those documents.
+    ///   - reserved: The request's own part of the node's buffered request bodies.
+    ///   - isStream: Whether the body may never end. It is held only after a recent refusal.
+    /// - Throws: A failure if the documents do not fit.
+    package mutating func mustHold(
+        size: Int, count: Int, reserved: Int, isStream: Bool, _ context: borrowing NodeContext,
+        _ replica: borrowing LocalReplica
+    ) throws(Failure) -> Bool {
+        let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
+        let hasRefused = lastRefusal.map { now - $0 < .seconds(300) } ?? false
+        var free = replica.freeSpace(context).memory
+        // A store that evicts or spills reports its whole capacity as free.
+        let isShort = hasRefused ? free < capacity : !isStream && free < capacity / 2
+        guard isShort, let topology = context.topology else { return false }
+        let replicas = topology.owners(of: Partition(number: 0)).count
+        if hasRefused, replicas == topology.members.count,
+            let limit = SettingsComparison(context)?.majorityMemoryLimit
+        {
+            // All members hold the same data, so smaller ones are full first.
+            free = max(0, min(free, limit / 4 * 3 - replica.store.usedBytes))
+        }
+        guard free < Self.maxHeldSize else { return false }
+        // A quarter is added to all documents for the search index and for uneven placement.
+        let others = max(bytes, context.metrics.http.bufferedBytes - reserved) / 4 * 5
+        let room = max(0, free * topology.members.count / max(1, replicas) - others)
+        guard room < Self.maxHeldSize else { return false }
+        let need = (size + count * Self.documentOverhead) / 4 * 5
+        guard need > room else { return true }
+        lastRefusal = now
+        let cause = "the documents need \(need) bytes or more, and only \(room) are free"
+        throw Failure(.overloaded, cause: cause, outcome: .notApplied)
+    }
+
+    private static let maxHeldSize = 64 << 20
+    /// Approximate bytes of a generated key, a record's header and its index entry.
+    private static let documentOverhead = 104
+
+    /// Accepts or refuses a batch. Returns whether a slice should start at once.
+    package mutating func begin(
+        _ batch: IngestBatch, _ id: RequestID, deadline: Duration?, _ context: inout NodeContext
+    ) -> Bool {
+        guard context.requireClusterTime(id) else { return false }
+        guard bytes < context.limits.maxPendingBytes / 2 else {
+            context.metrics.ingest.failedBatches += 1
+            let cause = "\(bytes) bytes of documents are waiting to be written"
+            context.reply(
+                .failure(Failure(.overloaded, cause: cause, outcome: .notApplied)), to: id)
+            return false
+        }
+        let timeout = min(deadline ?? Self.timeout, Self.timeout)
+        let isFirst = current == nil
+        let span = context.currentSpan?.child("ingest batch")
+        span?.set("db.operation.batch.size", batch.documents.count)
+        lastID += 1
+        var run = RunningIngest(id: lastID, batch, id, now: context.now.instant, timeout: timeout)
+        run.span = span
+        batches.append(run)
+        bytes += batch.documents.size
+        return isFirst && batch.documents.count <= Self.smallBatchCount
+    }
+
+    /// A batch of up to this many documents starts at once. Larger ones wait for a turn of the
+    /// event loop, so that several of them in one read from a socket do not add up.
+    private static let smallBatchCount = 128
+
+    /// Whether another write may start, given the number of requests on the general path.
+    package func hasRoom(generalRequests: Int) -> Bool {
+        let isSlow = generalRequests >= Self.maxPendingGeneralWrites
+        return pendingWrites < (isSlow ? Self.maxPendingGeneralWrites : Self.maxPendingWrites)
+    }
+
+    /// Begins the work of one turn of the event loop.
+    package mutating func beginSlice(_ context: inout NodeContext) {
+        count(context.replies.components.take(for: .ingest))
+        let now = context.now.instant
+        fail(with: Self.ingestTimeout) { $0.deadline <= now }
+        slice = (Self.sliceCount, Self.sliceSize)
+    }
+
+    /// Whether the slice includes another document of the batch at this position.
+    package func hasDocument(in batch: Int) -> Bool {
+        slice.count > 0 && slice.size > 0 && batches[batch].hasUnstartedDocuments
+    }
+
+    /// Returns the write of the batch's next document; nil if that is rejected or deferred.
+    package mutating func takeDocument(of batch: Int, _ context: borrowing NodeContext)
+        -> DocumentWrite?
+    {
+        slice.count -= 1
+        return batches[batch].takeDocument(budget: &slice.size, context)
+    }
+
+    package mutating func countStarted(_ count: Int, of batch: Int) {
+        batches[batch].pendingWrites += count
+        pendingWrites += count
+    }
+
+    /// Defers a write that the fast path has declined, or stores it if this node is its only owner.
+    /// Returns false if it must take the general path.
+    package mutating func deferOrStore(
+        _ write: DocumentWrite, _ hash: KeyHash, of batch: Int, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        write.withUnsafeBytes { key, value in
+            let queue = PerKeySequencer.queueID(of: write.id.session, key.bytes)
+            guard context.replies.order.isIdle(queue) else {
+                batches[batch].postpone(write)
+                return true
+            }
+            // The general path reports why a full node has refused the write.
+            guard !write.contentType.isCollection,
+                case .written = replica.writeLocally(
+                    key, hash.partition, hash, value: value, contentType: write.contentType,
+                    expiry: write.expiry, level: write.level, &context)
+            else { return false }
+            batches[batch].result.stored += 1
+            return true
+        }
+    }
+
+    /// Returns the batch's deferred writes once all of its other documents have started.
+    package mutating func takeDeferredWrites(of batch: Int) -> [DocumentWrite] {
+        let writes = batches[batch].takeDeferredWrites()
+        countStarted(writes.count, of: batch)
+        return writes
+    }
+
+    /// Replies to the batches that are finished.
+    package mutating func endSlice(_ context: inout NodeContext) {
+        count(context.replies.components.take(for: .ingest))
+        for run in takeFinished() { finish(run, &context) }
+    }
+
+    /// Counts the replies to writes.
+    private mutating func count(_ replies: [ComponentReplies.Reply]) {
+        var rest = replies[...]
+        while let first = rest.first {
+            let id = first.number >> RunningIngest.indexBits
+            let ofBatch = rest.prefix { $0.number >> RunningIngest.indexBits == id }
+            rest = rest.dropFirst(ofBatch.count)
+            guard let index = batches.firstIndex(where: { $0.id == id }) else { continue }
+            var stored = ofBatch.count
+            for case (let number, .failure(let failure)?) in ofBatch {
+                let document = Int(number - id << RunningIngest.indexBits)
+                batches[index].record(failure, ofDocument: document)
+                stored -= 1
+            }
+            batches[index].pendingWrites -= stored
+            batches[index].result.stored += stored
+        }
+        pendingWrites -= replies.count
+    }
+
+    /// Starts no further documents of the batches that meet a condition.
+    private mutating func fail(with failure: Failure, where condition: (RunningIngest) -> Bool) {
+        for index in batches.indices
+        where batches[index].hasUnstartedDocuments && condition(batches[index]) {
+            batches[index].failure = failure
+        }
+    }
+
+    /// Removes and returns the batches that have nothing to start and no write in flight.
+    private mutating func takeFinished() -> [RunningIngest] {
+        let finished = batches.filter(\.isFinished)
+        guard !finished.isEmpty else { return [] }
+        batches.removeAll(where: \.isFinished)
+        for run in finished { bytes -= run.batch.documents.size }
+        return finished
+    }
+
+    /// Starts no further documents for a connection that has closed.
+    package mutating func sessionClosed(_ session: UInt64) {
+        fail(with: Self.ingestCancelled) { $0.request.session == session }
+    }
+
+    private static let ingestTimeout = Failure(.timedOut, "timed out waiting for earlier writes")
+    private static let ingestCancelled = Failure(.cancelled, "the connection was closed")
+
+    private mutating func finish(_ run: RunningIngest, _ context: inout NodeContext) {
+        context.metrics.ingest.finishBatch(startedAt: run.startedAt, now: context.now.instant)
+        run.span?.set("grepvine.rejected_documents", run.result.rejected)
+        run.span?.end(run.failure?.code)
+        var result = run.result
+        guard let failure = run.failure else {
+            result.stored += run.replaced
+            context.metrics.ingest.storedDocuments += UInt64(result.stored)
+            context.metrics.ingest.rejectedDocuments += UInt64(result.rejected)
+            context.metrics.ingest.bytes += UInt64(run.batch.documents.size)
+            return context.reply(.ingested(result), to: run.request)
+        }
+        context.metrics.ingest.failedBatches += 1
+        if failure.code == .overloaded { lastRefusal = context.now.instant }
+        result.unconfirmed = run.next - result.stored - result.rejected
+        result.failure = failure
+        context.reply(.ingested(result), to: run.request)
+    }
+}

@@ -1,0 +1,71 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+
+/// The versions that recent rewrites have given to unchanged values.
+///
+/// When a proposer crashes during a Paxos round, the replicas end its promise by rewriting the key
+/// under a new version. This affects the documents that a crashed worker was deleting, which
+/// would then look newer than the job's cutoff. While a job is unfinished, the nodes
+/// therefore share their rewrites. If an entry is missing, the job leaves that document alone.
+package struct RewriteTable {
+    package struct Rewrite: Equatable {
+        /// The ballot of the rewrite, which no other key or value has.
+        package var version: Version
+        /// The version under which the value was written.
+        package var original: Version
+
+        package init(version: Version, original: Version) {
+            (self.version, self.original) = (version, original)
+        }
+    }
+
+    private var originals: [Version: Version] = [:]
+    /// The keys of `originals`, oldest first.
+    private var order: ArraySlice<Version> = []
+
+    static let capacity = 8192
+
+    var all: [Rewrite] { order.map { Rewrite(version: $0, original: original(of: $0)) } }
+
+    /// Returns the version under which the value that now has `version` was written.
+    func original(of version: Version) -> Version { originals[version] ?? version }
+
+    /// Adds a rewrite, and returns it with the first version of a value that was rewritten before.
+    @discardableResult
+    mutating func insert(_ rewrite: Rewrite) -> Rewrite {
+        let first = original(of: rewrite.original)
+        if originals.updateValue(first, forKey: rewrite.version) == nil {
+            order.append(rewrite.version)
+        }
+        if order.count > Self.capacity { originals[order.removeFirst()] = nil }
+        return Rewrite(version: rewrite.version, original: first)
+    }
+}
+
+/// Notifies a peer that a job is unfinished, and of rewrites that its workers must know.
+package struct JobNotice: DecodablePeerMessage, Equatable {
+    package static let kind = PeerMessageKind.jobNotice
+
+    var rewrites: [RewriteTable.Rewrite]
+
+    init(rewrites: [RewriteTable.Rewrite]) { self.rewrites = rewrites }
+
+    package func encoded() -> [UInt8] {
+        var writer = ByteWriter()
+        for version in rewrites.flatMap({ [$0.version, $0.original] }) {
+            writer.write(version)
+        }
+        return writer.bytes
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        rewrites = []
+        while reader.remaining > 0 {
+            guard let version = reader.readVersion(), let original = reader.readVersion() else {
+                return nil
+            }
+            rewrites.append(RewriteTable.Rewrite(version: version, original: original))
+        }
+    }
+}

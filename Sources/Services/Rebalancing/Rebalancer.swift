@@ -1,0 +1,295 @@
+package import GrepvineDistCore
+import GrepvineGossip
+package import GrepvineReplication
+
+/// The component that decides which topology this node proposes next (design decision 0071).
+///
+/// Every node proposes the changes that its clients request. The first reachable member of the
+/// council also admits new nodes and advances the plan. That only avoids competing proposals: all
+/// progress is in the topology and the receivers' reports, so any member can take over.
+package struct Rebalancer {
+    /// A requested change, and who receives its outcome.
+    package enum Change {
+        case topology(TopologyChange, RequestID)
+        case accounts(AccountChange, id: UInt64)
+
+        fileprivate func topology(in view: ClusterView) throws(Failure) -> Topology? {
+            switch self {
+            case .topology(let change, _): try view.topology(after: change)
+            case .accounts(let change, _): try view.topology(after: change)
+            }
+        }
+
+        fileprivate func finish(_ response: Response, _ context: inout NodeContext) {
+            switch self {
+            case .topology(_, let request): context.reply(response, to: request)
+            case .accounts(_, let id): context.events.append(.accountChangeDecided(id, response))
+            }
+        }
+    }
+
+    /// A change that a client waits for.
+    private struct PendingChange {
+        let change: Change
+        let deadline: Instant
+        /// The last topology that was proposed for the change.
+        var proposal: (epoch: UInt64, digest: UInt64)?
+    }
+
+    package private(set) var reports: [NodeID: RebalanceReport] = [:]
+    private var changes: [PendingChange] = []
+    /// When this node adopted each epoch in which a current joint phase began, and the latest one.
+    private var adoptions: [(epoch: UInt64, at: Instant)] = []
+    /// The nodes that wait to join, and since when that list has not changed.
+    private var candidates: (ids: [NodeID], since: Instant) = ([], .start)
+    /// No automatic change is planned before this time, after one was refused.
+    private var nextAutomaticChange = Instant.start
+    /// The kinds of refusal that were logged since the last plan began.
+    private var loggedRefusals: Set<Failure.Code> = []
+    private var autoRemoval = AutoRemovalTimer()
+    /// When this node adopted the topology that no longer has it as a member.
+    private var leftAt: Instant?
+    /// The report that the peers got last, and when it was sent.
+    private var sent = (report: RebalanceReport(), at: Instant.start)
+    /// When `wake` last ran, and when it is due ahead of the periodic work.
+    private var lastWake = Instant.start
+    package private(set) var nextWake = Instant.distantFuture
+    /// The number of reads and writes that had been served at the last periodic check.
+    private var servedAtLastTick: UInt64 = 0
+
+    package init() {}
+
+    private static let maxPendingChanges = 16
+    private static let maxBatchDelay = Duration.seconds(1)
+    /// How long a node that has left keeps redirecting and forwarding its clients' requests.
+    private static let lingerTime = Duration.seconds(2)
+    /// The shortest interval between two reports, and between two looks at the plan.
+    private static let minReportInterval = Duration.milliseconds(5)
+
+    package var hasLeft: Bool { leftAt != nil }
+
+    /// Whether this node has left the cluster and has served its clients for long enough.
+    package func mayShutDown(hasGreps: Bool, _ context: borrowing NodeContext) -> Bool {
+        let (now, grepTimeout) = (context.now.instant, context.timeouts.grep)
+        guard let leftAt, leftAt + Self.lingerTime <= now else { return false }
+        // A grep stream cannot continue on another node.
+        return !hasGreps || leftAt + grepTimeout <= now
+    }
+
+    /// Updates `isServingClients`. `lastServed` is when this node last served as a replica.
+    package mutating func measureLoad(lastServed: Instant?, _ context: inout NodeContext) {
+        let served =
+            context.metrics.hits &+ context.metrics.misses &+ context.metrics.writes
+            &+ context.metrics.atomicCommands
+        context.isServingClients =
+            served != servedAtLastTick
+            || lastServed.map { context.now.instant - $0 < .milliseconds(200) } ?? false
+        servedAtLastTick = served
+    }
+
+    /// Schedules `wake`, so that a burst of progress is handled once.
+    package mutating func scheduleWake(_ context: borrowing NodeContext) {
+        nextWake = min(nextWake, max(context.now.instant, lastWake + Self.minReportInterval))
+    }
+
+    /// Records this node's report, and sends it to the peers if they need it.
+    package mutating func wake(reporting report: RebalanceReport, _ context: inout NodeContext) {
+        let now = context.now.instant
+        (lastWake, nextWake, reports[context.id]) = (now, .distantFuture, report)
+        var unchanged = sent.report
+        // Sizes change with every write, and matter only roughly.
+        func isNear(_ old: Int, _ new: Int) -> Bool { abs(old - new) <= max(1 << 18, old / 64) }
+        if isNear(unchanged.dataBytes, report.dataBytes) { unchanged.dataBytes = report.dataBytes }
+        if let old = unchanged.capacityBytes, let new = report.capacityBytes, isNear(old, new) {
+            unchanged.capacityBytes = new
+        }
+        let isAwaited =
+            !report.copied.isEmpty || !report.caughtUp.isEmpty
+            || report.flags.contains(.wantsToJoin)
+        let isOld = sent.at + (isAwaited ? .milliseconds(100) : .seconds(5)) <= now
+        guard report != unchanged || isOld else { return }
+        sent = (report, now)
+        for peer in context.peers.all where peer.isConnected { linkUp(peer.id, &context) }
+    }
+
+    /// Sends the latest report to a peer.
+    package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
+        guard context.sharesProtocol(with: peer) else { return }
+        _ = context.send(sent.report, 0, to: peer)
+    }
+
+    package mutating func record(
+        _ report: RebalanceReport, of node: NodeID, _ context: borrowing NodeContext
+    ) {
+        if node == context.id || context.peers[node] != nil { reports[node] = report }
+    }
+
+    /// Forgets the progress of a disconnected peer, which may restart without it.
+    package mutating func linkDown(_ peer: NodeID) {
+        reports[peer]?.copied = PartitionSet()
+        reports[peer]?.caughtUp = PartitionSet()
+        reports[peer]?.flags.subtract([.wantsToJoin, .isReceiving])
+    }
+
+    package func view(_ context: borrowing NodeContext) -> ClusterView? {
+        guard let topology = context.topology else { return nil }
+        return ClusterView(topology, reports: reports, context)
+    }
+
+    /// Queues a change. The reply is the topology that starts it, or a failure.
+    package mutating func submit(_ change: Change, _ context: inout NodeContext) {
+        guard changes.count < Self.maxPendingChanges else {
+            let failure = ClusterView.refusal("too many changes are pending", .overloaded)
+            return change.finish(.failure(failure), &context)
+        }
+        let deadline = context.now.instant + context.timeouts.operation
+        changes.append(PendingChange(change: change, deadline: deadline))
+    }
+
+    package mutating func adopt(_ new: Topology, after old: Topology?, _ context: inout NodeContext)
+    {
+        let oldestJoint = new.rebalance.moves.keys.map(new.changedAt).min() ?? new.epoch
+        adoptions =
+            adoptions.filter { $0.epoch >= oldestJoint } + [(new.epoch, context.now.instant)]
+        reports = reports.filter { $0.key == context.id || context.peers[$0.key] != nil }
+        if new.member(context.id) == nil { leftAt = leftAt ?? context.now.instant }
+        if let first = changes.first, first.proposal?.digest == new.digest {
+            changes.removeFirst().change.finish(.topology(new), &context)
+        }
+        if let plan = new.plan, plan.epoch != old?.plan?.epoch {
+            loggedRefusals = []
+            context.metrics.rebalance.receivedBeforePlan = context.metrics.rebalance.receivedBytes
+            context.log(
+                .info, plan.isRollback ? "rebalance-aborted" : "rebalance-started",
+                ["moves": .count(new.remainingMoves), "epoch": .count(Int(clamping: new.epoch))])
+        } else if new.plan == nil, old?.plan != nil {
+            context.log(.info, "rebalance-finished", ["members": .count(new.members.count)])
+        }
+    }
+
+    /// Must be called periodically.
+    package mutating func tick(_ context: inout NodeContext) {
+        let isPossible =
+            context.configuration.rebalance.autoRemoveAfter != nil
+            && view(context)?.canRemoveUnreachableMembers == true
+        autoRemoval.update(
+            isRemovalPossible: isPossible || context.configuration.plantedBug == .countedIsolation,
+            at: context.now.instant, maxInterval: context.timeouts.operation)
+        expireChanges(&context)
+    }
+
+    /// Fails the changes on which the council has not decided in time.
+    private mutating func expireChanges(_ context: inout NodeContext) {
+        while let first = changes.first, first.deadline <= context.now.instant {
+            let reason = "timed out waiting for the council to decide on the next topology"
+            let failure =
+                first.proposal == nil
+                ? ClusterView.refusal(reason, .timedOut)
+                : Failure(
+                    .timedOut, reason + "; the change may still take effect", isDefinite: false)
+            changes.removeFirst().change.finish(.failure(failure), &context)
+        }
+    }
+
+    /// Returns the topology to propose, if there is one.
+    package mutating func nextTopology(_ context: inout NodeContext) -> Topology? {
+        guard let topology = context.topology else { return nil }
+        let isFirst = !hasLeft && topology.council.first { context.isReachable($0) } == context.id
+        guard isFirst || !changes.isEmpty else { return nil }
+        let view = ClusterView(topology, reports: reports, context)
+        if let requested = requestedTopology(view, &context) { return requested }
+        guard isFirst, view.hasCouncilMajority else { return nil }
+        return view.topologyWithFirstSettings ?? automaticTopology(view, &context)
+            ?? nextTopology(ofPlanIn: view, &context)
+    }
+
+    private mutating func requestedTopology(_ view: ClusterView, _ context: inout NodeContext)
+        -> Topology?
+    {
+        while let first = changes.first {
+            var response = Response.topology(view.topology)
+            do throws(Failure) {
+                if let next = try first.change.topology(in: view) {
+                    // Once proposed, the change can only be decided or time out.
+                    if first.proposal == nil, next.epoch == view.topology.epoch + 1 {
+                        try view.requireCouncilMajority()
+                    }
+                    changes[0].proposal = (next.epoch, next.digest)
+                    return next
+                }
+            } catch {
+                // This node may not have seen the topology that was decided for its proposal.
+                let isDefinite = first.proposal.map { $0.epoch == view.topology.epoch } ?? true
+                let text = "the topology changed meanwhile; the change may have taken effect"
+                response = .failure(
+                    isDefinite ? error : Failure(.conflict, text, isDefinite: false))
+            }
+            changes.removeFirst().change.finish(response, &context)
+        }
+        return nil
+    }
+
+    /// Admits the waiting nodes, or removes members that have been dead for too long.
+    private mutating func automaticTopology(_ view: ClusterView, _ context: inout NodeContext)
+        -> Topology?
+    {
+        let (now, settings) = (context.now.instant, context.configuration.rebalance)
+        if view.candidates.map(\.id) != candidates.ids {
+            candidates = (view.candidates.map(\.id), now)
+        }
+        guard nextAutomaticChange <= now else { return nil }
+        // Nodes that start together join in one plan.
+        let settling = max(.seconds(1), context.configuration.gossip.probeInterval * 2)
+        var changes: [TopologyChange] = []
+        if let delay = settings.autoRemoveAfter, autoRemoval.hasRun(for: delay) {
+            let names = view.removableMembers(downFor: delay).map(view.unitName)
+            if !names.isEmpty { changes.append(.remove(names, force: false)) }
+        }
+        // A removal that is refused for lack of space becomes possible after a join.
+        if settings.autoJoin, !candidates.ids.isEmpty, candidates.since + settling <= now,
+            view.allowsNewPlan
+        {
+            changes.append(.join)
+        }
+        for change in changes {
+            do throws(Failure) {
+                return try view.topology(after: change)
+            } catch {
+                nextAutomaticChange = now + .seconds(1)
+                if loggedRefusals.insert(error.code).inserted {
+                    context.log(.warning, "rebalance-refused", ["reason": .text(error.message)])
+                }
+            }
+        }
+        return nil
+    }
+
+    private mutating func nextTopology(ofPlanIn view: ClusterView, _ context: inout NodeContext)
+        -> Topology?
+    {
+        let (topology, now) = (view.topology, context.now.instant)
+        let age = now - (adoptions.last?.at ?? now)
+        guard topology.plan != nil else { return nil }
+        guard topology.remainingMoves > 0 else {
+            var draft = TopologyDraft(topology)
+            draft.finishPlan()
+            return draft.build()
+        }
+        guard !view.expectsLargerStep || age >= Self.maxBatchDelay else { return nil }
+        let overdue = adoptions.last { now - $0.at > context.timeouts.operation * 4 }
+        let step = view.nextStep(overdueEpoch: overdue?.epoch ?? 0)
+        guard !step.isEmpty else { return nil }
+        context.metrics.rebalance.cancelledMoves += UInt64(step.cancelled.count)
+        return step.applied(to: topology)
+    }
+}
+
+extension ClusterView {
+    func requireCouncilMajority() throws(Failure) {
+        guard !hasCouncilMajority else { return }
+        throw Self.refusal(
+            "a change needs a majority of the council (\(names(of: topology.council))), and"
+                + " \(names(of: missingVoters)) cannot vote; restart them, or remove those that"
+                + " are lost for good with --force", .unavailable)
+    }
+}

@@ -1,0 +1,417 @@
+package import GrepvineDistCore
+package import GrepvineReplication
+import GrepvineTransport
+
+/// A key that clients of this node hold in their caches.
+package struct TrackedEntry {
+    let state: KeyState
+    /// When the value, or a field of it, expires.
+    let expiry: WallTime?
+    /// The clients that hold the key. Until the next sweep, some of them may have released it.
+    var clients: Set<UInt64> = []
+}
+
+/// The component that knows which keys this node's clients cache (design decision 0097). It
+/// registers them with their owners, and passes on the invalidations: to Redis clients as push
+/// messages, and to Swift clients as responses to their polls.
+package struct KeyTracker {
+    /// The interval between two calls of `tick`, each of which sends a heartbeat.
+    static let heartbeatInterval = Duration.milliseconds(100)
+    /// How long a partition's keys stay cached without a confirmation (rule I4).
+    static let confirmationTimeout = Duration.seconds(1)
+    /// The longest read whose result is tracked. A slower one would leave too little time for the
+    /// first confirmation.
+    static let maxReadTime = Duration.milliseconds(500)
+    /// An estimate of the memory in bytes for each pair of a key and a client. All clients share
+    /// the bytes of the key with the table.
+    private static let holdSize = 64
+    /// The most keys that a client releases at once. More are left to a sweep, which takes this
+    /// many partitions in each tick.
+    private static let maxReleasedKeys = 1024
+    private static let sweptPartitions = 16
+
+    package private(set) var table = TrackingTable<TrackedEntry>()
+    package private(set) var clients: [UInt64: TrackingClient] = [:]
+    private var holdCount = 0
+    /// The partitions that may have entries with clients that have released them.
+    private var unswept = PartitionSet()
+    private var owners = OwnerStreams()
+    private var reports = ChangeReports()
+    /// The clients in broadcasting mode, in ascending order.
+    private var broadcastClients: [UInt64] = []
+    /// The connection that receives the invalidations of each client that redirects them.
+    private var redirects: [UInt64: UInt64] = [:]
+    /// For each partition, a time at which its keys were current, and a time before which none of
+    /// them expires. Both are empty while there are no clients.
+    private var currentAt: [Instant] = []
+    private var earliestExpiry: [WallTime?] = []
+    /// A time at which all keys in the table were current.
+    private var allCurrentAt = Instant.start
+    /// The clients that may have something to receive.
+    private var ready: Set<UInt64> = []
+    private var brokenStreams: UInt64 = 0
+    /// Whether `send` has work to do.
+    package private(set) var hasOutput = false
+
+    package init() {}
+
+    package var bytes: Int { table.bytes + holdCount * Self.holdSize }
+}
+
+// Clients.
+extension KeyTracker {
+    /// Adds a client, or changes the options of a Redis client.
+    package mutating func open(
+        _ session: UInt64, _ options: TrackingOptions?, _ context: inout NodeContext
+    ) {
+        guard options != nil || clients[session] == nil else { return }
+        let isFirst = clients.isEmpty
+        clients[session, default: TrackingClient()].options = options
+        redirects[session] = options?.redirect
+        hasOutput = true
+        if options?.isBroadcast == true { updateBroadcast(&context) }
+        guard isFirst else { return }
+        allCurrentAt = context.now.instant
+        currentAt = Array(repeating: allCurrentAt, count: Partition.count)
+        earliestExpiry = Array(repeating: nil, count: Partition.count)
+        owners.sendHeartbeat(table, &context)
+    }
+
+    /// Forgets a client and its keys. The owners keep the registrations until the keys change, the
+    /// space is needed or the heartbeats end.
+    package mutating func close(_ session: UInt64, _ context: inout NodeContext) {
+        releaseKeys(of: session)
+        guard let client = clients.removeValue(forKey: session) else { return }
+        redirects[session] = nil
+        if client.options?.isBroadcast == true { updateBroadcast(&context) }
+        if clients.isEmpty { self = KeyTracker() }
+        hasOutput = true
+    }
+
+    /// Forgets a connection, and notifies the clients whose invalidations were redirected to it.
+    package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
+        close(session, &context)
+        for client in redirects.filter({ $0.value == session }).keys.sorted() {
+            context.effects.append(.invalidation(.redirectBroken(session), to: client))
+        }
+    }
+
+    /// Invalidates all keys of a client, and those that it is reading.
+    package mutating func invalidateAll(of session: UInt64) {
+        guard clients[session] != nil else { return }
+        clients[session]?.reads = [:]
+        dropAll(of: session)
+    }
+
+    /// Invalidates all keys of all clients, for FLUSHALL.
+    package mutating func invalidateAll() {
+        for session in clients.keys.sorted() { dropAll(of: session) }
+    }
+
+    package mutating func poll(
+        _ id: RequestID, after sequence: UInt64, _ context: inout NodeContext
+    ) {
+        open(id.session, nil, &context)
+        if let earlier = clients[id.session]?.poll {
+            let failure = Failure(.conflict, "a later poll on this connection replaced this one")
+            context.reply(.failure(failure), to: earlier.id)
+        }
+        clients[id.session]?.poll = (id, context.now.instant)
+        if clients[id.session]?.sequence != sequence { dropAll(of: id.session) }
+        markReady(id.session)
+    }
+
+    private mutating func dropAll(of session: UInt64) {
+        clients[session]?.invalidateAll()
+        markReady(session)
+    }
+
+    private mutating func markReady(_ session: UInt64) {
+        ready.insert(session)
+        hasOutput = true
+    }
+
+    private mutating func releaseKeys(of session: UInt64) {
+        guard let keys = clients[session]?.keys else { return }
+        clients[session]?.keys = []
+        guard keys.count <= Self.maxReleasedKeys else {
+            unswept = PartitionSet(Partition.all)
+            return
+        }
+        for key in keys { release(key, of: session) }
+    }
+
+    private mutating func release(_ key: Key, of session: UInt64) {
+        let isUnused = table.update(key) { entry in
+            entry.clients.remove(session)
+            return entry.clients.isEmpty
+        }
+        holdCount -= 1
+        if isUnused == true { table.remove(key) }
+    }
+
+    private mutating func sweep() {
+        for _ in 0..<Self.sweptPartitions {
+            guard let partition = unswept.popFirst() else { return }
+            for key in table.keys(in: partition) {
+                for session in table[key]?.clients ?? []
+                where clients[session]?.keys.contains(key) != true {
+                    release(key, of: session)
+                }
+            }
+        }
+    }
+
+    private mutating func updateBroadcast(_ context: inout NodeContext) {
+        broadcastClients = clients.filter { $0.value.options?.isBroadcast == true }.keys.sorted()
+        let prefixes = Set(broadcastClients.flatMap { clients[$0]?.options?.prefixes ?? [] })
+        owners.subscribe(to: prefixes.sorted { $0.lexicographicallyPrecedes($1) }, &context)
+    }
+}
+
+// Reads and writes of clients.
+extension KeyTracker {
+    package mutating func beginRead(of key: Key, _ id: RequestID, now: Instant) {
+        clients[id.session]?.noteRead(of: key)
+        clients[id.session]?.reads[id.number] = now
+    }
+
+    /// Ends a read and returns when it began; nil if its result must not be tracked.
+    mutating func finishRead(_ id: RequestID, now: Instant) -> Instant? {
+        let start = clients[id.session]?.reads.removeValue(forKey: id.number)
+        return start.flatMap { now - $0 <= Self.maxReadTime ? $0 : nil }
+    }
+
+    /// Records that a client caches the result of a QUORUM read. Returns false if the owners could
+    /// not confirm it, so that it must not be cached.
+    ///
+    /// - Parameters:
+    ///   - start: When the read began.
+    ///   - expiry: When the value, or a field of it, expires. Ignored if the state is known.
+    mutating func hold(
+        _ read: VersionedKey, for session: UInt64, readAt start: Instant,
+        expiry: WallTime?, _ context: inout NodeContext
+    ) -> Bool {
+        let (key, partition) = (read.key, Partition(of: read.key))
+        guard clients[session] != nil, OwnerStreams.canConfirm(partition, context) else {
+            return false
+        }
+        if let held = table[key]?.state, held != read.state, held.exists || read.state.exists {
+            invalidate(key, cause: read.state.version > held.version ? read.state.version : .zero)
+        }
+        let index = Int(partition.number)
+        if table[key] == nil {
+            let entry = TrackedEntry(state: read.state, expiry: expiry)
+            // The owners report all other changes to a client in broadcasting mode.
+            if entry.expiry == nil, clients[session]?.options?.isBroadcast == true { return true }
+            table.insert(entry, for: key)
+            if let time = entry.expiry {
+                earliestExpiry[index] = min(earliestExpiry[index] ?? time, time)
+            }
+            owners.register(read, &context)
+            hasOutput = true
+        }
+        if table.update(key, { $0.clients.insert(session).inserted }) == true { holdCount += 1 }
+        if let shared = table.stored(key) { clients[session]?.keys.insert(shared) }
+        owners.limitHeartbeats(to: start)
+        currentAt[index] = min(currentAt[index], start)
+        allCurrentAt = min(allCurrentAt, start)
+        while bytes > context.limits.maxTrackingMemory, let oldest = table.oldest {
+            context.metrics.tracking.evictions += 1
+            invalidate(oldest, cause: .zero)
+        }
+        return true
+    }
+
+    /// Sends a client an invalidation of a key, whether it holds the key or not.
+    mutating func invalidate(_ key: Key, for session: UInt64) {
+        clients[session]?.queue(key)
+        markReady(session)
+    }
+
+    package mutating func beginWrite(
+        of key: Key, by session: UInt64, isOnlyWrite: Bool, now: Instant
+    ) {
+        clients[session]?.beginWrite(of: key, isOnlyWrite: isOnlyWrite, now: now)
+    }
+
+    /// Ends a Redis client's write. Returns whether the caller must send that client an
+    /// invalidation of the key, which then need not wait for the owners.
+    mutating func finishWrite(
+        of key: Key, by session: UInt64, _ outcome: OwnWriteOutcome, now: Instant
+    ) -> Bool {
+        if let state = table[key]?.state, outcome.outdates(state) {
+            invalidate(key, cause: outcome.version)
+        }
+        markReady(session)
+        return clients[session]?.finishWrite(of: key, outcome, now: now) ?? false
+    }
+}
+
+// Messages from owners.
+extension KeyTracker {
+    package mutating func handle(
+        _ message: InvalidateMessage, _ envelope: MessageEnvelope, _ context: borrowing NodeContext
+    ) {
+        let owner = envelope.sender
+        let receipt = owners.receive(message, from: owner)
+        if receipt == .broken { (brokenStreams, hasOutput) = (brokenStreams + 1, true) }
+        guard receipt == .accepted || receipt == .acceptedAfterGap else { return }
+        if receipt == .acceptedAfterGap || message.isIncomplete {
+            for session in broadcastClients { dropAll(of: session) }
+        }
+        for item in message.items {
+            switch item {
+            // If the key is held in another state by now, that has a registration of its own.
+            case .invalidated(let held, let cause):
+                if table[held.key]?.state == held.state { invalidate(held.key, cause: cause) }
+            case .written(let key, let version):
+                // Reports from different topologies may not add up to a quorum in any of them, so
+                // each one that cannot be counted is announced.
+                let partition = Partition(of: key)
+                guard let topology = context.topology, envelope.header.epoch == topology.epoch,
+                    topology.isOwner(owner, of: partition), !topology.isJoint(partition)
+                else {
+                    broadcast(key, cause: version)
+                    continue
+                }
+                let needed = topology.repliesNeeded(at: .quorum, for: partition)
+                if reports.add(key, version, isRemoval: false, needed: needed) {
+                    broadcast(key, cause: version)
+                }
+            case .removed(let key, let version):
+                if reports.add(key, version, isRemoval: true, needed: 1) {
+                    broadcast(key, cause: .zero)
+                }
+            }
+        }
+    }
+
+    /// Registers the keys of the partitions whose owners have changed again.
+    package mutating func reroute(_ partitions: PartitionSet) {
+        owners.forget(partitions)
+        reports.forgetCounts()
+    }
+
+    /// Removes a key from the table and notifies its clients.
+    ///
+    /// - Parameter cause: The key's new version; `.zero` if there is none.
+    private mutating func invalidate(_ key: Key, cause: Version) {
+        guard let entry = table.remove(key) else { return }
+        holdCount -= entry.clients.count
+        for session in entry.clients where clients[session]?.keys.remove(key) != nil {
+            guard cause == .zero || clients[session]?.options?.isBroadcast != true else { continue }
+            clients[session]?.invalidate(key, cause: cause)
+            markReady(session)
+        }
+    }
+
+    private mutating func broadcast(_ key: Key, cause: Version) {
+        for session in broadcastClients where clients[session]?.options?.broadcasts(key) == true {
+            clients[session]?.invalidate(key, cause: cause)
+            markReady(session)
+        }
+    }
+}
+
+// Periodic work and output.
+extension KeyTracker {
+    /// Invalidates expired and unconfirmed keys, answers the polls that have waited long enough,
+    /// and sends the next heartbeat.
+    package mutating func tick(_ context: inout NodeContext) {
+        guard !clients.isEmpty else { return }
+        let now = context.now.instant
+        expireKeys(at: context.now.wall)
+        sweep()
+        applyConfirmations(&context)
+        for (key, version) in reports.takeOverdue() { broadcast(key, cause: version) }
+        for session in clients.keys.sorted() {
+            if clients[session]?.hasWrites == true {
+                clients[session]?.endDeferrals(now: now)
+                markReady(session)
+            }
+            guard let arrival = clients[session]?.poll?.arrivedAt,
+                now - arrival >= InvalidationBatch.maxWait - Self.heartbeatInterval
+            else { continue }
+            deliver(to: session, &context)
+        }
+        owners.sendHeartbeat(table, &context)
+        hasOutput = true
+    }
+
+    /// Sends the new registrations to the owners, and the invalidations to the clients.
+    package mutating func send(_ context: inout NodeContext) {
+        guard hasOutput else { return }
+        owners.send(&context)
+        for session in ready.sorted() where clients[session]?.hasPending == true {
+            deliver(to: session, &context)
+        }
+        context.metrics.tracking.brokenStreams += brokenStreams
+        (ready, brokenStreams, hasOutput) = ([], 0, false)
+    }
+
+    private mutating func expireKeys(at now: WallTime) {
+        for partition in Partition.all {
+            let index = Int(partition.number)
+            guard let earliest = earliestExpiry[index], earliest <= now else { continue }
+            var next: WallTime?
+            let expired = table.keys(in: partition) { entry in
+                guard let expiry = entry.expiry else { return false }
+                if expiry > now { next = min(next ?? expiry, expiry) }
+                return expiry <= now
+            }
+            earliestExpiry[index] = next
+            for key in expired { invalidate(key, cause: .zero) }
+        }
+    }
+
+    /// Advances the times at which the partitions were current, and invalidates the keys of those
+    /// that have fallen too far behind.
+    private mutating func applyConfirmations(_ context: inout NodeContext) {
+        let now = context.now.instant
+        let limit = now - Self.confirmationTimeout
+        let confirmedAt = context.topology.map { owners.confirmedAt(in: $0) }
+        var hasUnconfirmed = false
+        allCurrentAt = now
+        for partition in Partition.all {
+            let index = Int(partition.number)
+            guard !table.isEmpty(partition) || !broadcastClients.isEmpty else {
+                currentAt[index] = now
+                continue
+            }
+            if let time = confirmedAt?(partition) { currentAt[index] = max(currentAt[index], time) }
+            if currentAt[index] < limit {
+                for key in table.keys(in: partition) {
+                    context.metrics.tracking.unconfirmedKeys += 1
+                    invalidate(key, cause: .zero)
+                }
+                (currentAt[index], hasUnconfirmed) = (now, true)
+            }
+            if !table.isEmpty(partition) { allCurrentAt = min(allCurrentAt, currentAt[index]) }
+        }
+        for session in broadcastClients where hasUnconfirmed { dropAll(of: session) }
+    }
+
+    /// Sends a Redis client its invalidations, or answers a client's poll if it has one.
+    private mutating func deliver(to session: UInt64, _ context: inout NodeContext) {
+        guard clients[session]?.options != nil || clients[session]?.poll != nil else { return }
+        if clients[session]?.dropsAll == true { releaseKeys(of: session) }
+        guard var client = clients.removeValue(forKey: session) else { return }
+        defer { clients[session] = client }
+        let keys = client.takePending()
+        context.metrics.tracking.invalidations += UInt64(keys?.count ?? 1)
+        guard let poll = client.poll.take() else {
+            let target = client.options?.redirect ?? session
+            let message = keys.map { CacheInvalidation.keys($0, isRedirected: target != session) }
+            return context.effects.append(.invalidation(message ?? .allKeys, to: target))
+        }
+        // The time also applies to the reads in flight, unless they are too slow to be tracked.
+        let oldestRead = client.reads.values.min() ?? allCurrentAt
+        let time = min(allCurrentAt, max(oldestRead, context.now.instant - Self.maxReadTime))
+        client.sequence += 1
+        let batch = InvalidationBatch(
+            sequence: client.sequence, keys: keys ?? [], dropsAll: keys == nil,
+            currentAt: time - poll.arrivedAt)
+        context.reply(.invalidations(batch), to: poll.id)
+    }
+}

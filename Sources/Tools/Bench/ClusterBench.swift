@@ -1,0 +1,273 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineJSON
+
+/// Benchmarks a cluster through the Swift client, with requests proxied by one node or sent
+/// directly to each key's owners. The modes alternate each round, so that background load affects
+/// both equally.
+struct ClusterBench {
+    /// How requests are routed: all through one node, or directly to the key's owners.
+    enum Mode: String, CaseIterable, Sendable {
+        case proxy
+        case direct
+    }
+
+    private let console: Console
+    private let values: ResolvedSettings
+    private let access: ClientFactory
+    private let workload: ClusterBenchWorkload
+    private let modes: [Mode]
+
+    init(_ invocation: Invocation) throws(CommandError) {
+        console = invocation.console
+        values = invocation.values
+        for flag in ["rate", "pipeline", "server-pid"] {
+            if case .flag = values[flag]?.origin {
+                throw CommandError("--\(flag) requires --resp")
+            }
+        }
+        access = invocation.cluster
+        workload = ClusterBenchWorkload(
+            keys: values.integer("keys"), size: values.integer("size"),
+            level: values.consistency("consistency"), clients: values.integer("clients"),
+            prefix: Array(values.text("prefix").utf8))
+        let mode = values.text("mode")
+        modes = Mode.allCases.filter { mode == "both" || mode == $0.rawValue }
+    }
+
+    func run() async throws -> ExitCode {
+        let code: ExitCode
+        do {
+            code = try await loadAndMeasure()
+        } catch {
+            // The first failure is the one to report.
+            try? await deleteKeys()
+            throw error
+        }
+        try await deleteKeys()
+        return code
+    }
+
+    private func deleteKeys() async throws {
+        guard !values.toggle("keep-keys") else { return }
+        try await access.use { try await workload.delete(workload.key, $0) }
+        if values.texts("test").contains(BenchOperation.incr.rawValue) {
+            try await access.use { try await workload.delete(workload.counter, $0) }
+        }
+    }
+
+    private func loadAndMeasure() async throws -> ExitCode {
+        if !values.toggle("skip-load") {
+            try await access.use { try await workload.load($0) }
+            console.printMessage("loaded \(BenchReport.grouped(workload.keys)) keys")
+        }
+        var results: [ClusterBenchResult] = []
+        for operation in values.texts("test").compactMap(BenchOperation.init) {
+            results += try await measure(operation)
+        }
+        report(results)
+        return results.allSatisfy { $0.result.isErrorFree } ? .success : .negative
+    }
+
+    private func measure(_ operation: BenchOperation) async throws -> [ClusterBenchResult] {
+        var rounds = [[BenchRoundMeasurements]](repeating: [], count: modes.count)
+        for number in 0..<values.integer("rounds") {
+            // A round leaves background work, such as indexing, so the order alternates too.
+            let order = Array(modes.enumerated())
+            for (index, mode) in number.isMultiple(of: 2) ? order : order.reversed() {
+                let seed = UInt64(values.integer("seed")) + UInt64(number)
+                let round = try await (mode == .proxy ? access.proxied : access).use {
+                    try await workload.round(
+                        operation, $0, for: .seconds(values.integer("seconds")), seed: seed)
+                }
+                rounds[index].append(round)
+            }
+        }
+        if let error = rounds.joined().lazy.compactMap(\.firstError).first {
+            console.printMessage("first error: \(error)")
+        }
+        return zip(modes, rounds).map { mode, rounds in
+            ClusterBenchResult(mode: mode, result: BenchResult(operation, pipeline: 1, rounds))
+        }
+    }
+
+    private func report(_ results: [ClusterBenchResult]) {
+        guard !values.toggle("json") else {
+            return console.output.write(ClusterBenchFormatter.json(results))
+        }
+        console.printMessage(
+            "\(values.integer("clients")) concurrent requests,"
+                + " \(BenchReport.grouped(workload.keys)) keys, \(workload.size)-byte values,"
+                + " consistency \(workload.level?.rawValue ?? "default"), median of"
+                + " \(values.integer("rounds")) × \(values.integer("seconds")) s")
+        console.output.write(ClusterBenchFormatter.table(results))
+    }
+}
+
+/// The result of a cluster benchmark for one operation and routing mode.
+struct ClusterBenchResult: Sendable {
+    var mode: ClusterBench.Mode
+    var result: BenchResult
+}
+
+/// The requests that a cluster benchmark sends.
+struct ClusterBenchWorkload: Sendable {
+    let keys: Int
+    let size: Int
+    let level: Consistency?
+    /// The number of concurrent requests.
+    let clients: Int
+    /// The bytes that precede every key.
+    var prefix: [UInt8] = []
+
+    func key(_ number: Int) -> Key { prefixed(BenchKey.key(number)) }
+    func counter(_ number: Int) -> Key { prefixed(BenchKey.counter(number)) }
+
+    private func prefixed(_ key: Key) -> Key { prefix.isEmpty ? key : Key(prefix + key.bytes) }
+
+    /// Sets every key once.
+    func load(_ client: Client) async throws {
+        try await forEachKeyNumber { number in
+            let key = self.key(number)
+            try await client.set(key, value(of: key), consistency: level)
+        }
+    }
+
+    /// Deletes the key that `key` returns for each key number.
+    func delete(_ key: @escaping @Sendable (Int) -> Key, _ client: Client) async throws {
+        try await forEachKeyNumber { try await client.delete(key($0), consistency: level) }
+    }
+
+    private func forEachKeyNumber(_ body: @escaping @Sendable (Int) async throws -> Void)
+        async throws
+    {
+        let taskCount = 128
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            for task in 0..<taskCount {
+                group.addTask {
+                    for number in stride(from: task, to: keys, by: taskCount) {
+                        try await body(number)
+                    }
+                }
+            }
+            try await group.waitForAll()
+        }
+    }
+
+    /// Runs one round: `clients` tasks each send requests back to back for `duration`.
+    func round(
+        _ operation: BenchOperation, _ client: Client, for duration: Duration, seed: UInt64
+    ) async throws -> BenchRoundMeasurements {
+        // Warm up, so that topology discovery and connection setup are not measured.
+        for number in 0..<min(keys, 64) { _ = try await client.get(key(number)) }
+        let start = CurrentProcess.monotonicNanoseconds
+        let end = start + duration.wholeNanoseconds
+        var round = await withTaskGroup(of: BenchRoundMeasurements.self) { group in
+            for task in 0..<clients {
+                group.addTask {
+                    let draws = KeySequence.uniform(
+                        over: keys, seed: seed &* 1_000_003 &+ UInt64(task))
+                    return await runRequests(operation, client, until: end, draws)
+                }
+            }
+            return await group.reduce(into: BenchRoundMeasurements()) { $0.merge($1) }
+        }
+        round.elapsed = CurrentProcess.monotonicNanoseconds - start
+        return round
+    }
+
+    private func runRequests(
+        _ operation: BenchOperation, _ client: Client, until end: Int64, _ keys: KeySequence
+    ) async -> BenchRoundMeasurements {
+        var round = BenchRoundMeasurements()
+        var keys = keys
+        var counts: [Int: Int64] = [:]
+        var now = CurrentProcess.monotonicNanoseconds
+        while now < end {
+            let number = keys.next()
+            let key = operation == .incr ? counter(number) : self.key(number)
+            do {
+                switch operation {
+                case .get:
+                    let entry = try await client.get(key, consistency: level)
+                    if entry == nil { round.misses += 1 }
+                    if let entry, entry.value != value(of: key) { round.wrongValues += 1 }
+                case .set: try await client.set(key, value(of: key), consistency: level)
+                case .incr:
+                    let count = try await client.increment(key)
+                    if let earlier = counts.updateValue(count, forKey: number), count <= earlier {
+                        round.wrongValues += 1
+                    }
+                case .del: try await client.delete(key, consistency: level)
+                }
+            } catch {
+                round.recordError("\(error)")
+            }
+            let after = CurrentProcess.monotonicNanoseconds
+            round.latencies.record(after - now)
+            now = after
+        }
+        return round
+    }
+
+    /// Returns the value to store under `key`. The value begins with the key if that fits, as in
+    /// `bench --resp`.
+    private func value(of key: Key) -> [UInt8] {
+        guard size >= BenchKey.length else {
+            return Array(repeating: UInt8(ascii: "v"), count: size)
+        }
+        return key.bytes.suffix(BenchKey.length)
+            + Array(repeating: UInt8(ascii: "v"), count: size - BenchKey.length)
+    }
+}
+
+/// Formats cluster benchmark results, comparing proxy and direct routing.
+enum ClusterBenchFormatter {
+    private static let columns = [
+        "test", "mode", "ops/s", "p50 µs", "p95 µs", "p99 µs", "max µs", "p95 vs proxy",
+        "misses", "errors", "wrong",
+    ]
+
+    static func table(_ results: [ClusterBenchResult]) -> String {
+        TextTable.text([columns] + results.map { row($0, among: results) }, leftAligned: 2)
+    }
+
+    private static func row(_ line: ClusterBenchResult, among all: [ClusterBenchResult]) -> [String]
+    {
+        let round = line.result.round
+        let latencies = round.latencies
+        return [
+            line.result.operation.rawValue, line.mode.rawValue,
+            BenchReport.grouped(Int(round.operationsPerSecond.rounded())),
+            BenchReport.micros(latencies.quantile(0.5)),
+            BenchReport.micros(latencies.quantile(0.95)),
+            BenchReport.micros(latencies.quantile(0.99)), BenchReport.micros(latencies.maxValue),
+            change(line, among: all) ?? "-", "\(round.misses)", "\(round.errors)",
+            "\(round.wrongValues)",
+        ]
+    }
+
+    /// Returns the change in p95 latency of direct routing relative to proxy routing, in percent.
+    private static func change(_ line: ClusterBenchResult, among all: [ClusterBenchResult])
+        -> String?
+    {
+        guard line.mode == .direct,
+            let proxy = all.first(where: {
+                $0.mode == .proxy && $0.result.operation == line.result.operation
+            })
+        else { return nil }
+        let proxyLatency = Double(max(1, proxy.result.round.latencies.quantile(0.95)))
+        let directLatency = Double(line.result.round.latencies.quantile(0.95))
+        let percent = Int(((directLatency / proxyLatency - 1) * 100).rounded())
+        return "\(percent > 0 ? "+" : "")\(percent) %"
+    }
+
+    static func json(_ results: [ClusterBenchResult]) -> String {
+        JSONWriter.text(layout: .itemPerLine) { json in
+            json.objects(of: results) { json, row in
+                json.member("mode", row.mode.rawValue)
+                BenchReport.writeMembers(of: row.result, to: &json)
+            }
+        } + "\n"
+    }
+}

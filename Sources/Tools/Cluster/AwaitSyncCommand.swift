@@ -1,0 +1,138 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineJSON
+import GrepvineReports
+
+extension Command {
+    package static let awaitSync = Command(
+        "await-sync",
+        summary: "Wait until all earlier writes have reached all of their replicas.",
+        details: [
+            "Hinted handoff and anti-entropy repair always run in the background. This"
+                + " command starts them immediately and waits until they finish, even if a"
+                + " replica is down.",
+            "Exit code 1 means that --timeout expired; the output shows what is still out"
+                + " of sync.",
+        ]
+    ) { invocation in
+        let values = invocation.values
+        return try await invocation.cluster.use { client in
+            var wait = SyncWaiter(client, invocation.console, timeout: values.duration("timeout"))
+            let isDone = try await wait.run()
+            wait.print(json: values.toggle("json"), isDone: isDone)
+            return isDone ? .success : .negative
+        }
+    }
+}
+
+/// Polls all members until the data that each held at the start is known to be on all replicas.
+private struct SyncWaiter {
+    /// The synchronisation state that one member last reported.
+    private struct NodeSyncState {
+        let name: String
+        /// The member's anti-entropy status; nil if the member did not reply.
+        let report: RepairReport?
+        let isInSync: Bool
+    }
+
+    private let client: Client
+    private let console: Console
+    private let timeout: Duration
+    private let startedAt = ContinuousClock.now
+    /// The latest state of each member.
+    private var nodes: [NodeSyncState] = []
+    private var lastMemberList: MemberList?
+    private var throttle = ProgressThrottle()
+    /// Names of live nodes that are visible in gossip but are not cluster members.
+    private var nonMembers: [String]?
+
+    init(_ client: Client, _ console: Console, timeout: Duration) {
+        self.client = client
+        self.console = console
+        self.timeout = timeout
+    }
+
+    /// Polls until all members are in sync. Returns false on timeout.
+    mutating func run() async throws -> Bool {
+        while true {
+            try await poll()
+            if nodes.allSatisfy(\.isInSync) { return true }
+            guard elapsed < timeout else { return false }
+            if let text = throttle.textIfDue(progress, at: elapsed) { console.printMessage(text) }
+            try await Task.sleep(for: min(.milliseconds(200), timeout - elapsed))
+        }
+    }
+
+    private var elapsed: Duration { startedAt.duration(to: .now) }
+
+    /// Fetches each member's repair report, and starts anti-entropy on those not yet known to be in
+    /// sync.
+    private mutating func poll() async throws {
+        var states: [NodeSyncState] = []
+        let memberList = try await MemberList.fetch(client, after: lastMemberList)
+        lastMemberList = memberList
+        if nonMembers == nil {
+            for warning in memberList.warnings { console.printMessage("grepvine: \(warning)") }
+            nonMembers = memberList.nonMembers.map(\.name)
+        }
+        for member in memberList.members {
+            let wasInSync = nodes.first { $0.name == member.name }?.isInSync ?? false
+            let request = RepairRequest(startsRepair: !wasInSync)
+            // A member is in sync if its data was last found fully replicated after the wait began.
+            // It reports how long ago that was as of its reply, so taking the elapsed time before
+            // the request errs on the safe side.
+            let requestedAt = elapsed
+            var report: RepairReport?
+            do throws(Failure) {
+                report = try await client.repair(request, of: memberList.address(of: member))
+            } catch {
+                // Waiting helps if a member is down, but not if it refuses the caller.
+                if error.code == .permissionDenied || error.code == .unauthenticated { throw error }
+            }
+            let isProven = report?.maxTimeSinceReplicated.map { $0 < requestedAt } ?? false
+            states.append(
+                NodeSyncState(
+                    name: member.name, report: report,
+                    isInSync: isProven && report?.recovering == 0))
+        }
+        nodes = states
+    }
+
+    private var progress: String {
+        nodes.map { "\($0.name): \(state(of: $0))" }.joined(separator: "; ")
+    }
+
+    private func state(of node: NodeSyncState) -> String {
+        guard let report = node.report else { return "not responding" }
+        if node.isInSync { return "in sync" }
+        var parts: [String] = []
+        if report.unreachable > 0 {
+            parts.append("\(report.unreachable) partitions with an unreachable replica")
+        }
+        if report.recovering > 0 { parts.append("\(report.recovering) partitions recovering") }
+        if report.hints > 0 { parts.append("\(report.hints) hints") }
+        if report.differing > 0 { parts.append("\(report.differing) partitions differ") }
+        return parts.isEmpty ? "comparing" : parts.joined(separator: ", ")
+    }
+
+    func print(json: Bool, isDone: Bool) {
+        if json {
+            let output = JSONWriter.line { json in
+                json.member("inSync", isDone)
+                json.member("milliseconds", elapsed.wholeMilliseconds)
+                json.objects("nodes", of: nodes) { json, node in
+                    json.member("name", node.name)
+                    json.member("inSync", node.isInSync)
+                    json.member("state", state(of: node))
+                }
+                json.member("nonMembers", nonMembers ?? [])
+            }
+            console.output.write(output)
+        } else if isDone {
+            console.output.write(
+                "in sync: all earlier writes have reached all of their replicas\n")
+        } else {
+            console.output.write("not in sync after \(timeout): \(progress)\n")
+        }
+    }
+}

@@ -1,0 +1,112 @@
+package import GrepvineClient
+package import GrepvineDistCore
+import GrepvineTransport
+
+/// Creates a cluster client from a command's flags and keeps it open for the duration of a closure.
+package struct ClientFactory: Sendable {
+    static let missingAuthority = CommandError(
+        "--tls-cert and --tls-key require --tls-ca or --tls-dir")
+
+    private var configuration: ClientConfiguration
+    /// Whether a certificate is given without a CA, which must not fall back to plaintext.
+    private var lacksAuthority = false
+    /// Why the credentials could not be read; reported when a client is needed.
+    private var credentialError: CommandError?
+
+    init(_ values: ResolvedSettings, name: String, console: Console) {
+        configuration = ClientConfiguration(seeds: values.addresses("server"))
+        configuration.name = "grepvine \(name)"
+        configuration.tls = Self.tls(values)
+        lacksAuthority =
+            configuration.tls == nil && (values["tls-cert"] ?? values["tls-key"]) != nil
+        do {
+            configuration.credentials = try CredentialLoader.configured(values, console)
+        } catch {
+            credentialError = error
+        }
+        switch name {
+        case "grep", "keys", "backup create", "export":
+            configuration.grepTimeout = values.duration("timeout")
+        // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
+        case "await-sync", "jobs wait", "watch": break
+        case _ where Setting.rebalanceCommands.contains(name): break
+        default: configuration.timeout = values.duration("timeout")
+        }
+    }
+
+    /// Returns the files that the TLS flags name, or nil if none is given. With `--token` or
+    /// `--user`, the administrator's certificate in `--tls-dir` is not presented.
+    static func tls(_ values: ResolvedSettings) -> TLSConfiguration? {
+        let (certificate, key) = (values.optionalText("tls-cert"), values.optionalText("tls-key"))
+        var files = values.optionalText("tls-dir").map(TLSConfiguration.client)
+        if let ca = values.optionalText("tls-ca") {
+            files = files ?? TLSConfiguration(caFile: ca)
+            files?.caFile = ca
+        }
+        if certificate != nil || key != nil
+            || ["token", "token-file", "user"].contains(where: { values[$0] != nil })
+        {
+            files?.certificateFile = certificate
+            files?.keyFile = key
+        }
+        return files
+    }
+
+    /// A copy whose clients proxy every request through the first seed.
+    package var proxied: ClientFactory {
+        var copy = self
+        if let first = configuration.seeds.first { copy.configuration.routing = .proxy(first) }
+        return copy
+    }
+
+    /// Returns a copy whose frame size limit is large enough for values of `bytes` bytes.
+    package func allowingValueSize(_ bytes: Int) -> ClientFactory {
+        var copy = self
+        copy.configuration.maxFrame = max(configuration.maxFrame, bytes + 1 << 20)
+        return copy
+    }
+
+    /// Runs `body` with a new client. A client error is rethrown as a `CommandError`.
+    package func use<Value>(_ body: (Client) async throws -> Value) async throws -> Value {
+        if let credentialError { throw credentialError }
+        if lacksAuthority { throw Self.missingAuthority }
+        do {
+            return try await withClient(configuration, body)
+        } catch let failure as Failure {
+            throw commandError(failure)
+        }
+    }
+
+    package func commandError(_ failure: Failure) -> CommandError {
+        diagnoseUnreachable(failure) ?? CommandError(failure)
+    }
+
+    /// Probes up to three seeds after a connection failure and reports what listens there. Returns
+    /// nil for other failures, or if a seed may be a Grepvine node.
+    private func diagnoseUnreachable(_ failure: Failure) -> CommandError? {
+        let codes: [Failure.Code] = [.unreachable, .disconnected, .timedOut, .badResponse]
+        guard failure.isDefinite, codes.contains(failure.code) else { return nil }
+        let tls = configuration.tls.flatMap { try? TLSContext($0) }
+        let probes = configuration.seeds.prefix(3).map { ($0, PortProbe.probe(at: $0, tls: tls)) }
+        guard !probes.contains(where: { $0.1 == .unknown }) else { return nil }
+        return CommandError(PortProbe.message(probes), .unreachable)
+    }
+}
+
+extension CommandError {
+    /// Converts a request's failure to a command-line error. If the request may have been applied,
+    /// the message says so.
+    init(_ failure: Failure) {
+        let message = failure.isDefinite ? failure.message : failure.indefinite.message
+        let isUnreachable = failure.code == .disconnected || failure.code == .unreachable
+        self.init(
+            "\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)
+    }
+}
+
+extension Invocation {
+    package var cluster: ClientFactory {
+        ClientFactory(values, name: command.name, console: console)
+    }
+    var key: Key { Key(arguments[0].bytes) }
+}

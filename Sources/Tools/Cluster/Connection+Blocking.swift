@@ -1,0 +1,31 @@
+import Glibc
+import GrepvineDistCore
+package import GrepvineTransport
+
+/// Blocking calls, for commands that talk to a Redis port.
+extension Connection {
+    /// Waits for a `poll` event. Returns false after `timeout`.
+    package func wait(for event: Int32, timeout: Duration) -> Bool {
+        var entry = pollfd(fd: descriptor, events: Int16(event), revents: 0)
+        return poll(&entry, 1, Int32(clamping: timeout.wholeMilliseconds)) > 0
+    }
+
+    /// Sends a short request, after the TLS handshake if there is one, and returns the reply once
+    /// it has `terminator`, or else its first bytes. Returns nil if the connection ends before
+    /// that, or stays silent for `timeout`.
+    package func exchange(_ request: [UInt8], until terminator: UInt8? = nil, timeout: Duration)
+        -> [UInt8]?
+    {
+        output.append(request)
+        while input.isEmpty || terminator.map(input.readable.contains) == false {
+            if case .failed = flush() { return nil }
+            guard wait(for: POLLIN, timeout: timeout) else { return nil }
+            switch fill() {
+            case .read, .wouldBlock: continue
+            case .full, .closed, .failed: return nil
+            }
+        }
+        defer { input.consume(input.count) }
+        return Array(input.readable)
+    }
+}

@@ -1,0 +1,157 @@
+import GrepvineClient
+import GrepvineDistCore
+
+extension Command {
+    package static let del = Command(
+        "del", arguments: "KEY…", arity: 0...10_000,
+        summary: "Delete keys and print how many existed.",
+        details: [
+            "With --prefix or --glob, deletes all matching keys; this requires --yes."
+                + " Exit code 1 means that no key existed, 3 that some keys could not be"
+                + " deleted."
+        ]
+    ) { invocation in
+        let values = invocation.values
+        var deletion = BulkKeyDeleter(
+            invocation.cluster, level: values.consistency("consistency"),
+            version: try values.version("retrying"))
+        let selectsByPattern = values.rawValue("prefix") != nil || !values.rawValues("glob").isEmpty
+        guard selectsByPattern != !invocation.arguments.isEmpty else {
+            throw CommandError(
+                selectsByPattern
+                    ? "keys cannot be combined with --prefix or --glob"
+                    : "no key given; usage: grepvine del [FLAGS] KEY…")
+        }
+        guard values.rawValue("prefix")?.isEmpty != true else {
+            throw CommandError(
+                "--prefix must not be empty; use --glob '*' to delete all keys of a database")
+        }
+        guard !values.texts("glob").contains("!") else {
+            throw CommandError("the glob ! is empty and protects no key; nothing was deleted")
+        }
+        guard deletion.version == nil || invocation.arguments.count == 1 else {
+            throw CommandError("--retrying requires exactly one key")
+        }
+        guard selectsByPattern else {
+            let prefix = DatabaseKeyPrefix.prefix(values.optionalInteger("db") ?? 0)
+            let keys = invocation.arguments.map { Key(prefix + $0.bytes) }
+            try await invocation.cluster.use { await deletion.run(keys, $0) }
+            return try deletion.report(to: invocation.console)
+        }
+        var pages = try KeyPager(values, fromAllOwners: true)
+        guard values.toggle("yes") else { return try await invocation.dryRun() }
+        let remaining = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
+        try await invocation.cluster.use { client in
+            try await deletion.run(&pages, client)
+            // The owners that replied may have been fewer than a quorum, and lagging behind.
+            guard deletion.failures.isEmpty, pages.gaps.missing.isEmpty,
+                deletion.level != .one, deletion.level != .localQuorum
+            else { return }
+            pages = remaining
+            try await deletion.run(&pages, client)
+        }
+        let outcome = pages.outcome(found: true)
+        for message in outcome.messages { invocation.console.printMessage("grepvine: \(message)") }
+        let code = try deletion.report(to: invocation.console)
+        return outcome.code == .partial ? .partial : code
+    }
+}
+
+extension Invocation {
+    /// Reports which keys would be deleted, without deleting them.
+    fileprivate func dryRun() async throws -> ExitCode {
+        let preview = try await cluster.use { client in
+            try await ChangePreview(selection: values, client)
+        }
+        let count = preview.count
+        guard count > 0 else {
+            console.output.write("0\n")
+            return .negative
+        }
+        console.printMessage("\(preview.summary):\n\(preview.keyLines.dropLast())")
+        let keys = count == 1 ? "key" : "keys"
+        throw CommandError(
+            "\(BenchReport.grouped(count)) \(keys) would be deleted; nothing was deleted;"
+                + " use --yes to confirm"
+        )
+    }
+}
+
+/// Deletes keys concurrently and collects the failures.
+struct BulkKeyDeleter {
+    private let cluster: ClientFactory
+    let level: Consistency?
+    /// The write version to reuse when retrying an earlier delete (`--retrying`); nil for a new
+    /// delete.
+    let version: Version?
+    private(set) var deleted = 0
+    private(set) var failures: [(key: Key, error: CommandError)] = []
+    /// Set once no node is reachable; no further deletes are started.
+    private(set) var abortError: CommandError?
+
+    /// The number of keys that share one timeout.
+    private static let batchSize = 256
+    private static let maxListedFailures = 20
+
+    init(_ cluster: ClientFactory, level: Consistency?, version: Version?) {
+        self.cluster = cluster
+        self.level = level
+        self.version = version
+    }
+
+    mutating func run(_ pages: inout KeyPager, _ client: Client) async throws {
+        while !pages.isFinished, abortError == nil {
+            await run(try await pages.next(client), client)
+        }
+    }
+
+    mutating func run(_ keys: [Key], _ client: Client) async {
+        // A key that is given twice is deleted once.
+        var waiting = Set(keys).sorted()[...]
+        while !waiting.isEmpty, abortError == nil {
+            let batch = waiting.prefix(Self.batchSize)
+            waiting.removeFirst(batch.count)
+            do {
+                try await delete(batch, client)
+            } catch {
+                for key in batch { record(key, .failure(Failure(callError: error))) }
+            }
+        }
+    }
+
+    private mutating func delete(_ keys: ArraySlice<Key>, _ client: Client) async throws {
+        if let version, let key = keys.first {
+            let receipt = try await client.delete(key, consistency: level, retrying: version)
+            return record(key, .success(receipt.existed))
+        }
+        let outcomes = try await client.delete(keys, consistency: level)
+        for key in keys { if let result = outcomes[key] { record(key, result.map(\.existed)) } }
+    }
+
+    private mutating func record(_ key: Key, _ result: Result<Bool, Failure>) {
+        switch result {
+        case .success(let existed): deleted += existed ? 1 : 0
+        case .failure(let failure):
+            let commandError = abortError ?? cluster.commandError(failure)
+            failures.append((key, commandError))
+            if commandError.code == .unreachable { abortError = commandError }
+        }
+    }
+
+    /// Prints the number of deleted keys and any failures, and returns the exit code.
+    func report(to console: Console) throws(CommandError) -> ExitCode {
+        if deleted == 0, let (_, commandError) = failures.first, failures.count == 1 {
+            throw commandError
+        }
+        console.output.write("\(deleted)\n")
+        guard !failures.isEmpty else { return deleted > 0 ? .success : .negative }
+        for (key, commandError) in failures.prefix(Self.maxListedFailures) {
+            console.printMessage("grepvine: \(key): \(commandError.message)")
+        }
+        if failures.count > Self.maxListedFailures {
+            console.printMessage(
+                "grepvine: \(failures.count - Self.maxListedFailures) more keys were not deleted")
+        }
+        return abortError == nil ? .partial : .unreachable
+    }
+}

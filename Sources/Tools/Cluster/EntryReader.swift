@@ -1,0 +1,78 @@
+package import GrepvineClient
+package import GrepvineDistCore
+
+/// Lists and reads the selected keys at QUORUM, for `backup create` and `export`, and retries
+/// transient failures. The number of keys in a batch adapts so that it has about 4 MiB of values.
+package struct EntryReader {
+    private static let maxBytes = 4 << 20
+
+    package private(set) var pages: KeyPager
+    /// The keys that are listed but not yet read.
+    private var unread: ArraySlice<Key> = []
+    /// The first page is not retried, so that a wrong address fails at once.
+    private var retryLimit = Duration.zero
+    private let maxBatchSize: Int
+    private var batchSize = 16
+
+    package init(_ values: ResolvedSettings, maxBatchSize: Int) throws(CommandError) {
+        pages = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
+        self.maxBatchSize = maxBatchSize
+    }
+
+    package var isFinished: Bool { pages.isFinished && unread.isEmpty }
+
+    /// Returns the next entries in order. Keys that have been deleted since they were listed are
+    /// omitted. A collection that cannot be reassembled yields a failure, so that it does not
+    /// prevent the other keys from being read.
+    package mutating func next(
+        _ client: Client
+    ) async throws(Failure) -> [(key: Key, result: Result<Entry, Failure>)] {
+        if unread.isEmpty { unread = try await nextPage(client)[...] }
+        retryLimit = .seconds(30)
+        let batch = unread.prefix(batchSize)
+        let results = try await RetryPolicy(limit: retryLimit).run { () throws(Failure) in
+            try await Failure.catching { try await Self.read(batch, client) }
+        }
+        unread.removeFirst(batch.count)
+        let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
+        batchSize =
+            bytes > Self.maxBytes ? max(1, batchSize / 2) : min(maxBatchSize, batchSize * 2)
+        return batch.compactMap { key in
+            // Internal records, such as those of open transactions, are not the user's data.
+            if case .success(let entry)? = results[key], entry.contentType.isHidden { return nil }
+            return results[key].map { (key, $0) }
+        }
+    }
+
+    private mutating func nextPage(_ client: Client) async throws(Failure) -> [Key] {
+        let (before, policy) = (pages, RetryPolicy(limit: retryLimit))
+        return try await policy.run { () throws(Failure) in
+            pages = before
+            return try await Failure.catching { try await pages.next(client) }
+        }
+    }
+
+    private static func read(
+        _ keys: ArraySlice<Key>, _ client: Client
+    ) async throws -> [Key: Result<Entry, Failure>] {
+        do {
+            return try await client.get(keys, consistency: .quorum).mapValues { .success($0) }
+        } catch let failure as Failure where failure.affectsOneKey {
+            // Find the affected keys by reading each key alone.
+        }
+        var results: [Key: Result<Entry, Failure>] = [:]
+        for key in keys {
+            do {
+                results[key] = try await client.get(key, consistency: .quorum).map { .success($0) }
+            } catch let failure as Failure where failure.affectsOneKey {
+                results[key] = .failure(failure)
+            }
+        }
+        return results
+    }
+}
+
+extension Failure {
+    /// Whether a read failed because of the key's value, and not because of the cluster.
+    fileprivate var affectsOneKey: Bool { [.conflict, .dataLoss, .badResponse].contains(code) }
+}

@@ -1,0 +1,179 @@
+import GrepvineClient
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineJSON
+import GrepvineSearch
+
+/// The commands that read or write a single key.
+extension Command {
+    package static let get = Command(
+        "get", arguments: "KEY", arity: 1...1, summary: "Print the value of a key.",
+        details: [
+            "Prints the exact bytes of the value. On a terminal, a newline is added if"
+                + " the value does not end with one. Exit code 1 means that the key does not"
+                + " exist."
+        ]
+    ) { invocation in
+        let level = invocation.values.consistency("consistency")
+        let version = try invocation.values.version("at-least")
+        let entry = try await invocation.cluster.use {
+            try await $0.get(invocation.key, consistency: level, atLeast: version)
+        }
+        guard let entry else { return invocation.reportNotFound() }
+        let output = invocation.console.output
+        if invocation.values.toggle("json") {
+            output.write(bytes: EntryFormatter.json(entry, of: invocation.key))
+        } else {
+            output.write(bytes: entry.value)
+            if output.isTerminal, entry.value.last != .lineFeed { output.write("\n") }
+        }
+        return .success
+    }
+
+    package static let set = Command(
+        "set", arguments: "KEY VALUE|@FILE|-", arity: 2...2, summary: "Set the value of a key.",
+        details: [
+            "The value is the argument itself, the contents of FILE for @FILE, or"
+                + " standard input for -. Write @@ for a value that begins with a literal @."
+        ]
+    ) { invocation in
+        let values = invocation.values
+        let value = try ValueArgumentReader.bytes(invocation.arguments[1], invocation.console)
+        if values.text("type") == "json", try !JSONFilter("$").matches(value.span.bytes) {
+            throw CommandError("the value is not valid JSON; nothing was written")
+        }
+        let expiration = values.optionalDuration("ttl").map(Expiration.after) ?? .never
+        let version = try values.version("retrying")
+        if version != nil, expiration != .never {
+            throw CommandError(
+                "--retrying cannot be used with --ttl, because the expiry time would"
+                    + " differ; send a new write instead")
+        }
+        let receipt = try await invocation.cluster.allowingValueSize(value.count).use {
+            try await $0.set(
+                invocation.key, value, contentType: .init(name: values.text("type")),
+                expiration: expiration, consistency: values.consistency("consistency"),
+                retrying: version)
+        }
+        let report = JSONWriter.line { json in
+            json.member("version", "\(receipt.version)")
+            json.member("acks", receipt.acks)
+            json.member("owners", receipt.owners)
+        }
+        invocation.console.output.write(values.toggle("json") ? report : "stored\n")
+        return .success
+    }
+
+    package static let ttl = Command(
+        "ttl", arguments: "KEY", arity: 1...1,
+        summary: "Print the time to live of a key in seconds, or `never`."
+    ) { invocation in
+        let level = invocation.values.consistency("consistency")
+        let time = try await invocation.cluster.use { client in
+            try await client.timeToLive(of: invocation.key, level) { StoredValue($0).expiry }
+        }
+        switch time {
+        case .absent: return invocation.reportNotFound()
+        case .unlimited: invocation.console.output.write("never\n")
+        case .remaining(let time):
+            invocation.console.output.write(EntryFormatter.seconds(time) + "\n")
+        }
+        return .success
+    }
+
+    package static let expire = Command(
+        "expire", arguments: "KEY DURATION|never", arity: 2...2,
+        summary: "Set or remove the expiry of a key."
+    ) { invocation in
+        let level = invocation.values.consistency("consistency")
+        let argument = invocation.arguments[1]
+        let time = argument.text.flatMap(DurationFormat.parse)
+        guard time != nil || argument == "never" else {
+            let limit = DurationFormat.text(DurationFormat.maxDuration)
+            throw CommandError(
+                "invalid duration `\(argument)`: expected `never`, or a number with the unit"
+                    + " ms, s, m, h or d, at most "
+                    + limit)
+        }
+        let receipt = try await invocation.cluster.use { client in
+            if let time {
+                try await client.expire(invocation.key, after: time, consistency: level)
+            } else {
+                try await client.persist(invocation.key, consistency: level)
+            }
+        }
+        return receipt.existed ? .success : invocation.reportNotFound()
+    }
+}
+
+extension ResolvedSettings {
+    func version(_ flag: String) throws(CommandError) -> Version? {
+        guard let text = optionalText(flag) else { return nil }
+        guard let version = Version(text) else {
+            throw CommandError(
+                "--\(flag): invalid version `\(text)`; use a version exactly as grepvine"
+                    + " printed it")
+        }
+        return version
+    }
+}
+
+extension Invocation {
+    /// Reports on standard error that the key does not exist, and returns exit code 1.
+    fileprivate func reportNotFound() -> ExitCode {
+        console.printMessage("grepvine: key not found: \(key)")
+        return .negative
+    }
+}
+
+extension ContentType {
+    /// Parses a name that `set --type` accepts; any other name means bytes.
+    init(name: String) {
+        switch name {
+        case "json": self = .json
+        case "text": self = .text
+        default: self = .bytes
+        }
+    }
+
+    var name: String {
+        switch self {
+        case .json: "json"
+        case .text: "text"
+        default: "bytes"
+        }
+    }
+}
+
+/// Reads the value argument of `set`: a literal, `@FILE`, or `-` for standard input.
+enum ValueArgumentReader {
+    static func bytes(_ argument: RawArgument, _ console: Console) throws(CommandError) -> [UInt8] {
+        if argument == "-" { return try console.readFile("/dev/stdin") }
+        guard argument.hasPrefix("@") else { return argument.bytes }
+        let rest = argument.dropFirst(1)
+        return rest.hasPrefix("@") ? rest.bytes : try console.readFile(rest)
+    }
+}
+
+/// Formats entries and their time to live for `get` and `ttl`.
+enum EntryFormatter {
+    /// Returns the entry as one line of JSON. A key or value that is not UTF-8 is encoded in
+    /// Base64.
+    static func json(_ entry: Entry, of key: Key) -> [UInt8] {
+        var bytes: [UInt8] = []
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("key", data: key.bytes)
+            json.member("value", data: entry.value)
+            json.member("type", entry.contentType.name)
+            json.member("version", "\(entry.version)")
+            json.member("expiry", entry.expiry?.milliseconds)
+            json.member("mayBeStale", entry.mayBeStale)
+        }
+        return bytes
+    }
+
+    /// Formats a duration in seconds with exactly three decimals, the precision of expiry times.
+    static func seconds(_ time: Duration) -> String {
+        time.wholeMilliseconds.fixedPoint(decimals: 3)
+    }
+}

@@ -1,0 +1,76 @@
+package import GrepvineClient
+package import GrepvineDistCore
+
+extension GrepQuery {
+    /// Limits the query to the keys that `--db`, `--prefix` and `--glob` select.
+    package mutating func selectKeys(_ values: ResolvedSettings) throws(CommandError) {
+        database = values.optionalInteger("db")
+        let prefix: [UInt8] = values.rawValue("prefix")?.bytes ?? []
+        keyPrefix = try Key.checkedPrefix(DatabaseKeyPrefix.prefix(database ?? 0) + prefix)
+        filter.globs = values.texts("glob")
+        guard filter.globs.count <= DocumentFilter.maxGlobs else {
+            throw CommandError("--glob is given \(filter.globs.count) times, the limit is 64")
+        }
+        let limit = DocumentFilter.maxTextLength
+        if let glob = filter.globs.first(where: { $0.utf8.count > limit }) {
+            throw CommandError("--glob is \(glob.utf8.count) bytes, the limit is \(limit)")
+        }
+    }
+}
+
+extension Key {
+    /// Returns `prefix`, or throws if it is longer than any key.
+    static func checkedPrefix(_ prefix: [UInt8]) throws(CommandError) -> [UInt8] {
+        guard prefix.count <= Key.maxLength else {
+            throw CommandError("the prefix is \(prefix.count) bytes, the limit is \(Key.maxLength)")
+        }
+        return prefix
+    }
+}
+
+extension KeyPager {
+    /// - Parameter fromAllOwners: Whether to include keys that only some owners have received.
+    init(
+        _ values: ResolvedSettings, fromAllOwners: Bool = false,
+        consistency: GrepQuery.Consistency = .one, contentType: ContentType? = nil
+    ) throws(CommandError) {
+        var query = GrepQuery.listingKeys()
+        query.consistency = consistency
+        query.filter.contentType = contentType
+        query.options.searchesAllOwners = fromAllOwners
+        try query.selectKeys(values)
+        self.init(query)
+    }
+
+    /// Returns the exit code, with warnings if the listing is incomplete.
+    package func outcome(found: Bool) -> GrepOutcome {
+        GrepOutcome(gaps, hasMatches: found, query: nil)
+    }
+}
+
+extension Command {
+    package static let keys = Command(
+        "keys", summary: "List keys in sorted order.",
+        details: [
+            "Lists all keys, or those that match --prefix and --glob. Exit code 1 means"
+                + " that no key matched, 3 that some partitions could not be searched."
+        ]
+    ) { invocation in
+        var pages = try KeyPager(invocation.values, consistency: invocation.values.grepConsistency)
+        let output = invocation.console.output
+        let counts = invocation.values.toggle("count")
+        let end: UInt8 = invocation.values.toggle("null") ? 0 : .lineFeed
+        var count = 0
+        let outcome = try await invocation.cluster.use { client in
+            while !pages.isFinished, !output.isClosed {
+                let keys = try await pages.next(client)
+                count += keys.count
+                if !counts { for key in keys { output.write(bytes: key.bytes + [end]) } }
+            }
+            return pages.outcome(found: count > 0)
+        }
+        if counts { output.write("\(count)\n") }
+        for message in outcome.messages { invocation.console.printMessage("grepvine: \(message)") }
+        return outcome.code
+    }
+}

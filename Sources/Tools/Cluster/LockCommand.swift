@@ -1,0 +1,102 @@
+import CLinux
+import Glibc
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineTransport
+
+extension Command {
+    package static let lock = Command(
+        "lock", arguments: "NAME -- COMMAND [ARG…]", arity: 2...10_000,
+        summary: "Run a command while holding a distributed lock.",
+        details: [
+            "The lock is a lease that is renewed while the command runs and released when"
+                + " it exits; the exit code is the command's. If the lease cannot be renewed,"
+                + " for example because no majority of replicas is reachable, the command is"
+                + " sent SIGTERM with a fifth of --lease left.",
+            "GREPVINE_LEASE_TOKEN gives the command a fencing token, higher than that of"
+                + " every earlier lease of this name. Systems that the command writes to can"
+                + " reject lower tokens.",
+            "Exit code 1 can also mean that the lock was not acquired within --wait, or was lost.",
+        ]
+    ) { invocation in
+        let values = invocation.values
+        let commandLine = invocation.arguments.dropFirst().map(\.bytes)
+        let (name, ttl, wait) = (invocation.key, values.duration("lease"), values.duration("wait"))
+        return try await invocation.cluster.use { client in
+            do {
+                return try await cancellingOnSignal {
+                    try await client.withLease(name, ttl: ttl, acquireTimeout: wait) { lease in
+                        if let code = deferredSignalExitCode() { return code }
+                        return try await ChildProcess(commandLine).run([
+                            "GREPVINE_LEASE_TOKEN": lease.token.description
+                        ])
+                    }
+                }
+            } catch let failure as Failure where failure.code == .conflict {
+                invocation.console.printMessage("grepvine: \(failure.message)")
+                return .negative
+            }
+        }
+    }
+}
+
+/// Runs `body`, and cancels it if a signal arrives before there is a child process to forward the
+/// signal to. Exiting at once could leave a lease held that was just acquired.
+private func cancellingOnSignal(
+    _ body: @escaping @Sendable () async throws -> ExitCode
+) async throws -> ExitCode {
+    grepvine_defer_signals()
+    return try await withThrowingTaskGroup(of: ExitCode.self) { group in
+        group.addTask { try await body() }
+        group.addTask {
+            while true {
+                if let code = deferredSignalExitCode() { return code }
+                try await Task.sleep(for: .milliseconds(50))
+            }
+        }
+        defer { group.cancelAll() }
+        return try await group.next() ?? .negative
+    }
+}
+
+/// Returns the exit code that shells use for the deferred signal, or nil if none has arrived.
+private func deferredSignalExitCode() -> ExitCode? {
+    let number = grepvine_deferred_signal()
+    return number == 0 ? nil : ExitCode(rawValue: 128 + number)
+}
+
+/// A child process that inherits this process's terminal, open files and environment.
+private struct ChildProcess {
+    private let commandLine: [[UInt8]]
+
+    init(_ commandLine: [[UInt8]]) { self.commandLine = commandLine }
+
+    /// Runs the process until it exits. If the task is cancelled, sends SIGTERM and keeps waiting.
+    func run(_ variables: [String: String]) async throws -> ExitCode {
+        for (name, value) in variables { setenv(name, value, 1) }
+        let process = start()
+        guard process > 0 else {
+            let name = String(decoding: commandLine[0], as: UTF8.self)
+            throw CommandError("\(name): \(String(cString: strerror(Int32(-process))))")
+        }
+        return await withTaskCancellationHandler {
+            await withCheckedContinuation { continuation in
+                _ = WorkerThread.detach("child-process") {
+                    continuation.resume(
+                        returning: ExitCode(rawValue: grepvine_wait_process(process)))
+                }
+            }
+        } onCancel: {
+            kill(pid_t(process), SIGTERM)
+        }
+    }
+
+    private func start() -> Int64 {
+        var arguments = commandLine.map { word in
+            (word + [0]).withUnsafeBytes { strdup($0.bindMemory(to: CChar.self).baseAddress!) }
+        }
+        defer { for argument in arguments { free(argument) } }
+        arguments.append(nil)
+        return grepvine_spawn_process(arguments)
+    }
+}

@@ -1,0 +1,172 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineJSON
+import GrepvineReports
+
+extension Command {
+    package static let repair = Command(
+        "repair", summary: "Start anti-entropy repair now and show its status.",
+        details: [
+            "Anti-entropy repair always runs in the background; this command starts it"
+                + " immediately on every live member. Exit code 3 means that a member did not"
+                + " reply or, without --watch, is down.",
+            "With --watch, exit code 1 means that a replica is unreachable, so not all"
+                + " replicas are known to be in sync.",
+        ]
+    ) { invocation in
+        let values = invocation.values
+        let request = RepairRequest(
+            partition: values.optionalInteger("partition").map {
+                Partition(number: UInt16($0))
+            },
+            startsRepair: true)
+        return try await invocation.cluster.use { client in
+            var watch = RepairMonitor(client, request, invocation.console)
+            let memberList = try await MemberList.fetch(client)
+            try await watch.start(on: memberList)
+            if values.toggle("watch") { try await watch.wait(for: memberList) }
+            watch.print(json: values.toggle("json"))
+            if watch.isMissingReplies { return .partial }
+            if values.toggle("watch") { return watch.reachedAllReplicas ? .success : .negative }
+            return memberList.members.allSatisfy { $0.liveness == .alive } ? .success : .partial
+        }
+    }
+}
+
+/// Starts anti-entropy repair on all live members and tracks their progress.
+private struct RepairMonitor {
+    private let client: Client
+    private let request: RepairRequest
+    private let console: Console
+    private let startedAt = ContinuousClock.now
+    private var nodes: [(member: MemberStatus, report: RepairReport)] = []
+    private var throttle = ProgressThrottle()
+    /// Whether a live member failed to return its repair report.
+    private(set) var isMissingReplies = false
+
+    init(_ client: Client, _ request: RepairRequest, _ console: Console) {
+        self.client = client
+        self.request = request
+        self.console = console
+    }
+
+    /// Starts repair on each live member, skipping those that own none of the requested partitions.
+    mutating func start(on memberList: MemberList) async throws {
+        for warning in memberList.warnings { console.printMessage("grepvine: \(warning)") }
+        for member in memberList.members {
+            guard member.liveness == .alive else {
+                console.printMessage(
+                    "grepvine: skipped \(member.name), whose state is \(member.liveness)")
+                continue
+            }
+            do throws(Failure) {
+                let address = memberList.address(of: member)
+                nodes.append((member, try await client.repair(request, of: address)))
+            } catch {
+                if error.code == .permissionDenied { throw error }
+                if await hasNothingToRepair(member, after: error, memberList) { continue }
+                isMissingReplies = true
+                console.printMessage("grepvine: \(member.name): \(CommandError(error).message)")
+            }
+        }
+        if nodes.isEmpty { throw CommandError("no live member has anything to repair") }
+    }
+
+    /// Whether a request failed only because the member does not own the requested partition, has
+    /// not heard of its admission yet, or has left the cluster since `memberList` was fetched.
+    private func hasNothingToRepair(
+        _ member: MemberStatus, after failure: Failure, _ memberList: MemberList
+    ) async -> Bool {
+        let isJoining = memberList.topology.member(member.id)?.state == .joining
+        if failure.code == .notOwner || failure.code == .notReady && isJoining { return true }
+        guard let current = try? await MemberList.fetch(client, after: memberList) else {
+            return false
+        }
+        return current.topology.member(member.id) == nil
+    }
+
+    /// Polls until all reachable replicas have been found in sync since the repair started.
+    mutating func wait(for memberList: MemberList) async throws {
+        while !isFinished {
+            if let text = throttle.textIfDue(progress, at: startedAt.duration(to: .now)) {
+                console.printMessage(text)
+            }
+            try await Task.sleep(for: .milliseconds(500))
+            let statusRequest = RepairRequest(partition: request.partition)
+            for (index, node) in nodes.enumerated().reversed() {
+                do throws(Failure) {
+                    nodes[index].report = try await client.repair(
+                        statusRequest, of: memberList.address(of: node.member))
+                } catch {
+                    guard await hasNothingToRepair(node.member, after: error, memberList) else {
+                        throw error
+                    }
+                    nodes.remove(at: index)
+                }
+            }
+        }
+    }
+
+    private var isFinished: Bool {
+        let elapsed = startedAt.duration(to: .now)
+        return nodes.allSatisfy { _, report in
+            report.running == 0 && report.recovering == 0
+                && report.maxTimeSinceInSync.map { $0 <= elapsed } ?? false
+        }
+    }
+
+    /// Whether every replica was reachable for comparison.
+    var reachedAllReplicas: Bool { nodes.allSatisfy { $0.report.unreachable == 0 } }
+
+    private var progress: String {
+        nodes.map { member, report in
+            "\(member.name): \(report.differing) of \(report.partitions) differ,"
+                + " \(report.running) exchanges, \(report.applied) records repaired"
+        }.joined(separator: "; ")
+    }
+
+    func print(json: Bool) {
+        console.output.write(json ? self.json + "\n" : table)
+    }
+
+    private var table: String {
+        let columns = [
+            "name", "partitions", "differ", "dirty", "recovering", "unreachable", "hints",
+            "last sync",
+            "running", "rounds", "differences", "repaired", "sent", "received",
+        ]
+        let rows = nodes.map { member, report in
+            [
+                member.name, "\(report.partitions)", "\(report.differing)", "\(report.dirty)",
+                "\(report.recovering)", "\(report.unreachable)", "\(report.hints)",
+                report.maxTimeSinceInSync.map { "\($0.wholeMilliseconds / 1000)s" } ?? "never",
+                "\(report.running)", "\(report.rounds)", "\(report.differences)",
+                "\(report.applied)", "\(report.sentBytes)", "\(report.receivedBytes)",
+            ]
+        }
+        return TextTable.text([columns] + rows, leftAligned: 1)
+    }
+
+    private var json: String {
+        JSONWriter.text { json in
+            json.objects(of: nodes) { json, node in
+                let (member, report) = node
+                json.member("name", member.name)
+                json.member("partitions", report.partitions)
+                json.member("differing", report.differing)
+                json.member("dirty", report.dirty)
+                json.member("recovering", report.recovering)
+                json.member("unreachable", report.unreachable)
+                json.member("lastSyncMilliseconds", report.maxTimeSinceInSync?.wholeMilliseconds)
+                json.member("hints", report.hints)
+                json.member("running", report.running)
+                json.member("rounds", report.rounds)
+                json.member("exchanges", report.exchanges)
+                json.member("differences", report.differences)
+                json.member("repaired", report.applied)
+                json.member("sentBytes", report.sentBytes)
+                json.member("receivedBytes", report.receivedBytes)
+            }
+        }
+    }
+}

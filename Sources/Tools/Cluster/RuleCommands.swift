@@ -1,0 +1,126 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineJSON
+
+/// The commands that manage the lifetimes and schemas of key prefixes.
+extension Command {
+    private static let rolloutHelp =
+        "Waits until each live member has applied the change. Exit code 3 means that one has not"
+        + " confirmed it within --timeout; the change stays in effect."
+
+    package static let ruleSet = Command(
+        "rule set", arguments: "PREFIX", arity: 1...1,
+        summary: "Set the lifetime and the schema of documents under a key prefix.",
+        details: [
+            "Replaces the rule for PREFIX. Rules apply to HTTP writes and to `import`, but not to"
+                + " Redis commands, `set`, `load` or `restore`. Stored documents do not change.",
+            rolloutHelp,
+        ]
+    ) { invocation in
+        let (prefix, rule) = (invocation.arguments[0].bytes, try invocation.prefixRule())
+        let rollout = try await invocation.cluster.use { client in
+            let old = try await client.prefixRules()[prefix]
+            let rollout = try await invocation.change(prefix, to: rule, client)
+            for (name, isLost) in [
+                ("lifetime", old?.lifetime != nil && rule.lifetime == nil),
+                ("schema", old?.validation != nil && rule.validation == nil),
+            ] where isLost {
+                invocation.console.printMessage("grepvine: the rule no longer sets a \(name)")
+            }
+            return rollout
+        }
+        return invocation.finish(rollout, "set")
+    }
+
+    package static let ruleDelete = Command(
+        "rule delete", arguments: "PREFIX", arity: 1...1,
+        summary: "Delete the rule for a key prefix.",
+        details: ["Exit code 1 means that there is no such rule.", rolloutHelp]
+    ) { invocation in
+        let prefix = invocation.arguments[0].bytes
+        let rollout = try await invocation.cluster.use { client -> SettingRollout? in
+            guard try await client.prefixRules()[prefix] != nil else { return nil }
+            return try await invocation.change(prefix, to: nil, client)
+        }
+        guard let rollout else { throw CommandError("no rule for \(Key(prefix))", .negative) }
+        return invocation.finish(rollout, "deleted")
+    }
+
+    package static let ruleList = Command(
+        "rule list", summary: "List the rules for key prefixes.",
+        details: ["With --json, the list includes the schemas."]
+    ) { invocation in
+        let list = try await invocation.cluster.use { try await $0.prefixRules() }
+        invocation.console.output.write(invocation.values.toggle("json") ? list.json : list.text)
+        return .success
+    }
+
+    package static let ruleShow = Command(
+        "rule show", arguments: "KEY", arity: 1...1,
+        summary: "Show the lifetime and the schema that apply to a key or a prefix.",
+        details: ["Exit code 1 means that no rule applies."]
+    ) { invocation in
+        let key = invocation.arguments[0].bytes
+        let list = try await invocation.cluster.use { try await $0.prefixRules() }
+        guard let rule = EffectiveRule(of: key, in: list) else {
+            throw CommandError("no rule applies to \(Key(key))", .negative)
+        }
+        invocation.console.output.write(invocation.values.toggle("json") ? rule.json : rule.text)
+        return .success
+    }
+}
+
+extension Client {
+    fileprivate func prefixRules() async throws -> PrefixRuleList {
+        PrefixRuleList(entries: try await topologyReport().topology.settings.prefixRules)
+    }
+}
+
+extension Invocation {
+    /// Returns the rule that the flags describe.
+    fileprivate func prefixRule() throws(CommandError) -> PrefixRule {
+        var rule = PrefixRule(validation: values.toggle("any-value") ? .anyValue : nil)
+        if let text = values.optionalText("ttl") {
+            rule.lifetime = PrefixRule.Lifetime(text)
+            guard rule.lifetime != nil else {
+                throw CommandError(
+                    "--ttl: invalid value `\(text)`; expected never, or a duration such as 7d")
+            }
+        }
+        if let path = values.rawValue("schema") {
+            guard rule.validation == nil else {
+                throw CommandError("--schema and --any-value cannot be used together")
+            }
+            let json = try console.readFile(path)
+            do {
+                rule.validation = .schema(try DocumentSchema(json).text)
+            } catch {
+                throw CommandError("\(path): \(error.reason)")
+            }
+        }
+        guard rule != PrefixRule() else {
+            throw CommandError("--ttl, --schema or --any-value is required")
+        }
+        return rule
+    }
+
+    fileprivate func change(_ prefix: [UInt8], to rule: PrefixRule?, _ client: Client) async throws
+        -> SettingRollout
+    {
+        let topology = try await client.change(topology: .rule(prefix: prefix, rule))
+        var rollout = SettingRollout(name: "the rule for \(Key(prefix))", topology: topology)
+        await rollout.wait(client, timeout: values.duration("timeout"))
+        return rollout
+    }
+
+    /// Prints which members have applied a change.
+    fileprivate func finish(_ rollout: SettingRollout, _ outcome: String) -> ExitCode {
+        let json = JSONWriter.line { json in
+            json.member("prefix", orBase64: "prefixBase64", arguments[0].bytes)
+            rollout.writeProgress(to: &json)
+        }
+        console.output.write(values.toggle("json") ? json : rollout.text(value: outcome))
+        return rollout.pending.isEmpty ? .success : .partial
+    }
+}

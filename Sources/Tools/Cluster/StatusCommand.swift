@@ -1,0 +1,68 @@
+package import GrepvineClient
+package import GrepvineDistCore
+package import GrepvineReports
+
+extension Command {
+    package static let status = Command(
+        "status", summary: "Check the health of the cluster.",
+        details: [
+            "Queries every member. Exit code 1 means that the cluster is unhealthy; the"
+                + " first lines of the output list the problems.",
+            "A cluster is healthy when all members are alive and responding, have"
+                + " recovered their partitions, and can accept writes.",
+        ]
+    ) { invocation in
+        let health = try await invocation.cluster.use { client in
+            do throws(Failure) {
+                return try await ClusterHealth.query(client)
+            } catch {
+                guard error.code == .notReady else { throw error }
+                return ClusterHealth(problems: [error.message])
+            }
+        }
+        invocation.console.output.write(
+            invocation.values.toggle("json") ? health.json : health.text(invocation.layout))
+        return health.isHealthy ? .success : .negative
+    }
+}
+
+extension ClusterHealth {
+    package static func query(_ client: Client) async throws(Failure) -> ClusterHealth {
+        let memberList = try await MemberList.fetch(client)
+        let nodes = await withTaskGroup(of: (Int, MemberHealth).self) { group in
+            for (index, member) in memberList.members.enumerated() {
+                let address = memberList.address(of: member)
+                group.addTask { (index, await query(member, at: address, client)) }
+            }
+            var nodes: [(Int, MemberHealth)] = []
+            for await node in group { nodes.append(node) }
+            return nodes.sorted { $0.0 < $1.0 }.map(\.1)
+        }
+        // A caller who may not ask learns that, instead of being told that all nodes have failed.
+        if nodes.allSatisfy({ $0.health == nil }) {
+            do { _ = try await client.health() } catch {
+                if error.code == .permissionDenied { throw error }
+            }
+        }
+        return ClusterHealth(memberList, nodes)
+    }
+
+    /// Queries one member's health.
+    private static func query(_ member: MemberStatus, at address: Address?, _ client: Client) async
+        -> MemberHealth
+    {
+        var node = MemberHealth(member: member)
+        guard node.isWorthAsking else { return node }
+        do throws(Failure) {
+            node.health = try await client.health(of: address)
+            node.repair = try await client.repair(of: address)
+            node.settings = try await client.settings(of: address)
+        } catch {
+            // Only administrators may read the settings.
+            if error.code != .permissionDenied || node.repair == nil {
+                node.failure = error.message
+            }
+        }
+        return node
+    }
+}

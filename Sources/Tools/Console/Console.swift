@@ -1,0 +1,74 @@
+import Glibc
+import GrepvineTransport
+
+/// A command's access to its process environment: output streams, environment variables, host name
+/// and files. Tests substitute their own.
+package struct Console: Sendable {
+    /// Standard output, for data only.
+    package let output: BufferedOutput
+    /// Standard error, for diagnostics only.
+    package let errors: BufferedOutput
+    package let variables: [String: RawArgument]
+    package let hostName: String
+    /// Reads an entire file, for `--config` and `@FILE` arguments.
+    package let readFile: @Sendable (RawArgument) throws(CommandError) -> [UInt8]
+    /// Registers a closure that the first SIGINT or SIGTERM calls instead of ending the process.
+    var onInterrupt: @Sendable (@escaping @Sendable () -> Void) -> Void = { _ in }
+
+    init(
+        output: BufferedOutput, errors: BufferedOutput, variables: [String: RawArgument],
+        hostName: String,
+        readFile: @escaping @Sendable (RawArgument) throws(CommandError) -> [UInt8]
+    ) {
+        self.output = output
+        self.errors = errors
+        self.variables = variables
+        self.hostName = hostName
+        self.readFile = readFile
+    }
+
+    /// Returns the console of the running process.
+    package static func process() -> Console {
+        var console = Console(
+            output: BufferedOutput(descriptor: STDOUT_FILENO),
+            errors: BufferedOutput(descriptor: STDERR_FILENO),
+            variables: CurrentProcess.environment,
+            hostName: HostName.current, readFile: FileReader.read)
+        console.onInterrupt = ShutdownSignals.install
+        return console
+    }
+
+    /// Writes one line to standard error and flushes it.
+    package func printMessage(_ message: String) {
+        errors.write(message + "\n")
+        _ = errors.flush()
+    }
+
+    /// Whether a person can see a question and answer it.
+    package var canAsk: Bool { errors.isTerminal && isatty(STDIN_FILENO) == 1 }
+
+    /// Asks a question on the terminal, and throws unless the answer is yes.
+    package func confirm(_ question: String) throws(CommandError) {
+        errors.write("\(question) [y/N] ")
+        _ = errors.flush()
+        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
+            throw CommandError("not confirmed; nothing was changed")
+        }
+    }
+
+    /// Returns whether to colour the output. `--color` takes precedence, then NO_COLOR,
+    /// CLICOLOR_FORCE and TERM.
+    func usesColor(_ choice: String, evenOffTerminal: Bool = false) -> Bool {
+        switch choice {
+        case "always": return true
+        case "never": return false
+        default: break
+        }
+        if let value = variables["NO_COLOR"], !value.isEmpty { return false }
+        if let value = variables["CLICOLOR_FORCE"], !value.isEmpty, value != "0" { return true }
+        guard output.isTerminal || evenOffTerminal, let term = variables["TERM"] else {
+            return false
+        }
+        return term != "dumb"
+    }
+}

@@ -1,0 +1,91 @@
+import GrepvineClient
+import GrepvineDistCore
+
+extension Command {
+    package static let grep = Command(
+        "grep", arguments: "PATTERN [--files PATH…]", arity: 0...100_000,
+        summary: "Search the cluster's values, or local files, for a pattern.",
+        details: [
+            "Flags and output follow ripgrep, with keys in place of paths; results are"
+                + " sorted by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
+                + " partitions could not be searched (listed on standard error).",
+            "Patterns use RE2 syntax and match in linear time; backreferences and"
+                + " look-around are not supported. As in ripgrep, the search of a document"
+                + " stops at its first NUL byte; use -a to search binary data as text.",
+            "With --delete or --expire, counts the matching documents at QUORUM, asks, and starts a"
+                + " job that changes them. Documents written after the count began are left alone."
+                + " Interrupting the command does not stop the job; see `grepvine jobs`.",
+            "With --follow, prints the existing matches and then the matches of each document that"
+                + " is written, until Ctrl-C, --limit, --timeout or --once ends it. The exit code"
+                + " is 3 if matches may have been missed.",
+            "With --files, searches local files like `rg -uu --sort path`: in path order,"
+                + " including hidden and ignored files.",
+        ],
+        unsupportedFlags: UnsupportedGrepFlags.reasons
+    ) { invocation in
+        let request = try GrepCommandOptions(
+            invocation.values, arguments: invocation.arguments, console: invocation.console)
+        if let follow = try GrepFollow.run(of: invocation, request) {
+            return try await invocation.cluster.use(follow.run)
+        }
+        if let change = try GrepChange(invocation, request.query) {
+            return try await invocation.cluster.use(change.run)
+        }
+        if let files = request.files {
+            var search = try FileGrep(request, invocation.console)
+            return try search.run(files)
+        }
+        if invocation.values.toggle("explain") {
+            return try await invocation.cluster.use { client in
+                try await GrepExplanation(request, invocation.console).run(client)
+            }
+        }
+        return try await invocation.cluster.use { client in
+            try await GrepRun(request, invocation.console).run(client)
+        }
+    }
+}
+
+/// Runs one cluster grep and prints the hits as they arrive.
+struct GrepRun {
+    private let request: GrepCommandOptions
+    private let console: Console
+
+    init(_ request: GrepCommandOptions, _ console: Console) {
+        self.request = request
+        self.console = console
+    }
+
+    func run(_ client: Client) async throws -> ExitCode {
+        var printer = GrepPrinter(request.style)
+        var summary = GrepSummary()
+        let start = CurrentProcess.monotonicNanoseconds
+        var bytes: [UInt8] = []
+        for try await event in client.grep(request.query) {
+            switch event {
+            case .hit(let hit):
+                printer.print(hit, to: &bytes)
+                writeOutput(&bytes)
+                // The output is closed. Leaving the loop cancels the search on all nodes.
+                if console.output.isClosed { return .success }
+            case .summary(let last): summary = last
+            }
+        }
+        let elapsed = Duration.nanoseconds(CurrentProcess.monotonicNanoseconds - start)
+        printer.finish(summary, elapsed: elapsed, to: &bytes)
+        writeOutput(&bytes)
+        _ = console.output.flush()
+        let outcome = GrepOutcome(
+            summary, hasMatches: printer.statistics.documents > 0,
+            query: request.isQuiet ? nil : request.query, isTerminal: console.errors.isTerminal)
+        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        return outcome.code
+    }
+
+    /// Writes out `bytes`, flushing immediately only on a terminal.
+    private func writeOutput(_ bytes: inout [UInt8]) {
+        if !request.isQuiet { console.output.write(bytes: bytes) }
+        bytes.removeAll(keepingCapacity: true)
+        if console.output.isTerminal { _ = console.output.flush() }
+    }
+}

@@ -1,0 +1,87 @@
+import GrepvineDistCore
+
+/// The exit code and warnings of a finished grep. An incomplete result is always reported as such
+/// (rule G2).
+package struct GrepOutcome: Hashable {
+    let code: ExitCode
+    /// Warnings for standard error, one per line.
+    package let messages: [String]
+
+    init(_ code: ExitCode, _ messages: [String]) {
+        self.code = code
+        self.messages = messages
+    }
+
+    /// Derives the exit code and warnings from a grep's summary.
+    ///
+    /// - Parameters:
+    ///   - query: The query, used to name the result limit that was reached; nil suppresses that
+    ///     warning.
+    ///   - isTerminal: Whether to omit the pagination cursor from warnings, since an interactive
+    ///     user would rather raise the limit than copy a cursor.
+    init(
+        _ summary: GrepSummary, hasMatches: Bool, query: GrepQuery?, isTerminal: Bool = false
+    ) {
+        let cursor = isTerminal ? nil : summary.cursor
+        let continuationHint = cursor.map { "; continue with --cursor \($0)" } ?? ""
+        var messages: [String] = []
+        if !summary.isComplete {
+            let hint = summary.deadlinePassed ? continuationHint : ""
+            messages.append("incomplete: \(Self.describeMissing(summary))\(hint)")
+        }
+        if summary.limitReached, let query {
+            messages.append(
+                "stopped at \(Self.limits(of: query)): more results are"
+                    + " available\(continuationHint)"
+            )
+        }
+        self.messages = messages
+        if !summary.isComplete {
+            code = .partial
+        } else {
+            code = hasMatches ? .success : .negative
+        }
+    }
+
+    /// Describes which partitions were not fully searched, and why.
+    private static func describeMissing(_ summary: GrepSummary) -> String {
+        let reasons = GrepSummary.IncompleteReason.allCases.filter(summary.reasons.contains).map {
+            reason in
+            switch reason {
+            case .unreachable: "too few live replicas are in sync"
+            case .deadline: "timed out (--timeout)"
+            case .bytes:
+                "a node reached its scan limit (--max-bytes), or one document's hits"
+                    + " exceed the reply size limit"
+            case .overloaded: "the replicas are running too many searches"
+            case .stale:
+                "the live replicas may have missed writes, or lack the version given by"
+                    + " --at-least"
+            }
+        }
+        let count = summary.missing.count
+        return "\(count) partition\(count == 1 ? "" : "s") not fully searched: "
+            + reasons.joined(separator: "; ") + ": "
+            + ranges(summary.missing.map { Int($0.number) })
+    }
+
+    private static func limits(of query: GrepQuery) -> String {
+        let lines = query.limit.map { "--limit \($0)" }
+        let bytes = query.maxReplyBytes.map { "--max-reply-bytes \(ByteSizeFormat.text($0))" }
+        return [lines, bytes].compactMap(\.self).joined(separator: " or ")
+    }
+
+    /// Formats numbers as ascending ranges: `3-9, 14`.
+    static func ranges(_ numbers: [Int]) -> String {
+        var runs: [ClosedRange<Int>] = []
+        for number in numbers.sorted() {
+            if let last = runs.last, number <= last.upperBound + 1 {
+                runs[runs.count - 1] = last.lowerBound...max(last.upperBound, number)
+            } else {
+                runs.append(number...number)
+            }
+        }
+        return runs.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
+            .joined(separator: ", ")
+    }
+}

@@ -1,0 +1,96 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineJSON
+
+/// The documents that a command would delete or expire: their number and the first keys.
+struct ChangePreview {
+    private struct Matches {
+        var count = 0
+        var keys: [Key] = []
+    }
+
+    private static let maxKeys = 5
+
+    private let all: Matches
+    private let collections: Matches
+
+    init(_ work: GrepJob, _ client: Client) async throws {
+        let all = try await Self.search(work, client)
+        var collections = Matches()
+        // A hit does not include its document's type, so collections take a second search.
+        if all.count > 0, work.query.filter.contentType == nil {
+            var narrowed = work
+            narrowed.query.filter.contentType = .anyCollection
+            collections = try await Self.search(narrowed, client)
+        }
+        (self.all, self.collections) = (all, collections)
+    }
+
+    /// Previews the deletion of the keys that `--db`, `--prefix` and `--glob` select.
+    init(selection values: ResolvedSettings, _ client: Client) async throws {
+        let all = try await Self.list(values, of: nil, client)
+        let collections = try await Self.list(values, of: ContentType.anyCollection, client)
+        (self.all, self.collections) = (all, collections)
+    }
+
+    var count: Int { all.count }
+
+    var summary: String {
+        let total =
+            count == 1 ? "1 document matches" : "\(BenchReport.grouped(count)) documents match"
+        guard collections.count > 0 else { return total }
+        let noun = collections.count == 1 ? "collection with all its" : "collections with all their"
+        return
+            "\(total), including \(BenchReport.grouped(collections.count)) whole \(noun) elements"
+    }
+
+    /// One line for each of the first collections and of the first other documents.
+    var keyLines: String {
+        var names: [String] = collections.keys.map { "\($0) (collection)" }
+        for key in all.keys where !collections.keys.contains(key) { names.append("\(key)") }
+        let rest = count - names.count
+        if rest > 0 { names.append("and \(BenchReport.grouped(rest)) more") }
+        return names.map { "  \(Job.printable($0))\n" }.joined()
+    }
+
+    var json: String {
+        JSONWriter.line { json in
+            json.member("matched", count)
+            json.member("collections", collections.count)
+        }
+    }
+
+    private static func list(
+        _ values: ResolvedSettings, of type: ContentType?, _ client: Client
+    ) async throws -> Matches {
+        var pages = try KeyPager(values, fromAllOwners: true, contentType: type)
+        var matches = Matches()
+        while !pages.isFinished {
+            let keys = try await pages.next(client)
+            matches.count += keys.count
+            if matches.keys.isEmpty { matches.keys = Array(keys.prefix(maxKeys)) }
+        }
+        if let problem = pages.outcome(found: true).messages.first {
+            throw CommandError("\(problem); nothing was deleted", .partial)
+        }
+        return matches
+    }
+
+    private static func search(_ work: GrepJob, _ client: Client) async throws -> Matches {
+        var matches = Matches()
+        for try await event in client.grep(work.searchQuery) {
+            switch event {
+            case .hit(let hit):
+                guard work.covers(hit.version) else { break }
+                matches.count += 1
+                if matches.count <= maxKeys { matches.keys.append(hit.key) }
+            case .summary(var summary):
+                summary.cursor = nil
+                let outcome = GrepOutcome(summary, hasMatches: true, query: nil)
+                guard let problem = outcome.messages.first else { break }
+                throw CommandError("\(problem); nothing was changed", .partial)
+            }
+        }
+        return matches
+    }
+}

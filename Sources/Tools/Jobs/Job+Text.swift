@@ -1,0 +1,103 @@
+import GrepvineDistCore
+import GrepvineJSON
+import GrepvineReports
+
+/// Jobs as the command line shows them.
+extension Job {
+    /// One line with the state and the counts.
+    var summary: String { "job \(id) \(state.rawValue): \(progress)" }
+
+    /// The counts, such as `12 of 40 documents deleted, 3 of 16 parts done`.
+    var progress: String {
+        var (total, verb) = ("", "stored")
+        if case .grep(let work) = specification {
+            verb = work.action == .delete ? "deleted" : "set to expire"
+            total = work.expectedCount.map { " of \(BenchReport.grouped($0))" } ?? ""
+        }
+        let counts = counts
+        var text = "\(BenchReport.grouped(counts.applied))\(total) documents \(verb)"
+        if counts.skipped > 0 {
+            text += ", \(BenchReport.grouped(counts.skipped)) changed meanwhile"
+        }
+        if counts.rejected > 0 { text += ", \(BenchReport.grouped(counts.rejected)) rejected" }
+        return state == .completed ? text : text + ", \(doneParts) of \(parts.count) parts done"
+    }
+
+    /// One line for each kind of error that a worker has reported.
+    var errorLines: [String] {
+        errors.map {
+            let times = $0.count > 1 ? " (\(BenchReport.grouped($0.count)) times)" : ""
+            return Self.printable("\($0.worker): \($0.code): \($0.message)\(times)")
+        }
+    }
+
+    static func table(of jobs: [Job]) -> String {
+        let header = ["ID", "KIND", "STATE", "OWNER", "CREATED", "PARTS", "DOCUMENTS", "SUBJECT"]
+        let rows = jobs.map { job in
+            [
+                job.id, job.specification.kind, job.state.rawValue, job.owner.name,
+                job.createdAt.rfc3339.prefix(19) + "Z", "\(job.doneParts)/\(job.parts.count)",
+                BenchReport.grouped(job.counts.applied),
+                printable(String(job.subject.prefix(40))),
+            ]
+        }
+        return TextTable.text([header] + rows, leftAligned: header.count)
+    }
+
+    func details(at now: WallTime) -> String {
+        var rows = [["job", id], ["kind", specification.kind], ["state", state.rawValue]]
+        rows += selection.map { [$0.name, Self.printable($0.value)] }
+        rows += [["owner", owner.name], ["created", createdAt.rfc3339]]
+        rows += [["updated", updatedAt.rfc3339], ["progress", progress]]
+        let waiting = waitingParts(at: now)
+        rows.append(
+            ["parts", "\(doneParts) done, \(waiting) waiting, \(repeatedParts) claimed again"])
+        var text = TextTable.text(rows, leftAligned: 2)
+        let workers = workers(at: now).map {
+            [
+                Self.printable($0.name), $0.isActive ? "working" : "idle", "\($0.doneParts)",
+                BenchReport.grouped($0.counts.applied),
+            ]
+        }
+        if !workers.isEmpty {
+            let header = ["WORKER", "STATE", "PARTS", "DOCUMENTS"]
+            text += "\n" + TextTable.text([header] + workers, leftAligned: 2)
+        }
+        if !errors.isEmpty { text += "\nerrors:\n" + errorLines.map { "  \($0)\n" }.joined() }
+        return text
+    }
+
+    private var selection: [(name: String, value: String)] {
+        guard case .grep(let work) = specification else { return [("file", subject)] }
+        var rows = [(work.query.options.inverted ? "not pattern" : "pattern", subject)]
+        if isFinished { rows = [] }
+        if !work.query.keyPrefix.isEmpty {
+            rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))
+        }
+        if let database = work.query.database { rows.append(("database", "\(database)")) }
+        rows += work.query.filter.globs.map { ("glob", $0) }
+        if let path = work.query.filter.jsonPath { rows.append(("JSON path", path)) }
+        if case .expire(let ttl) = work.action { rows.append(("TTL", DurationFormat.text(ttl))) }
+        if let cutoff = work.cutoff { rows.append(("cutoff", cutoff.wall.rfc3339)) }
+        return rows
+    }
+
+    /// Replaces control characters, because other users' text reaches an administrator's terminal.
+    static func printable(_ text: String) -> String {
+        let scalars = text.unicodeScalars.map {
+            $0.properties.generalCategory == .control ? "?" : $0
+        }
+        return String(String.UnicodeScalarView(scalars))
+    }
+}
+
+extension Invocation {
+    /// Prints each job of a report as a JSON line, or as the given text.
+    func print(_ report: JobReport, as text: (Job) -> String) {
+        for job in report.jobs {
+            console.output.write(
+                values.toggle("json")
+                    ? JSONWriter.line { job.writeMembers(to: &$0, at: report.time) } : text(job))
+        }
+    }
+}

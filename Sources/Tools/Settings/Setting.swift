@@ -1,0 +1,144 @@
+import GrepvineDistCore
+import GrepvineReports
+
+/// The declaration of one setting or flag. Its flag, environment variable, configuration key, type,
+/// default, help text and `config show` entry all derive from it.
+package struct Setting: Sendable {
+    /// The value that a setting takes when no source sets it.
+    package enum DefaultValue: Hashable, Sendable {
+        /// No default; the help text describes the behaviour when the setting is unset.
+        case none
+        case text(String)
+        /// The default is the host name combined with the `port` setting, so that nodes on one
+        /// machine differ.
+        case hostAndPort
+        case hostName
+        /// The default is the value of another setting.
+        case same(as: String)
+        /// The default depends on the `gossip.preset` setting.
+        case byPreset(local: String, lan: String, wan: String)
+
+        var isDerived: Bool {
+            switch self {
+            case .none, .text, .hostName: false
+            case .hostAndPort, .same, .byPreset: true
+            }
+        }
+    }
+
+    /// The effect of giving a flag more than once.
+    enum RepeatPolicy: Hashable, Sendable {
+        case accumulate
+        /// The last value wins silently, as in ripgrep, so that users can override the flags of an
+        /// alias.
+        case lastWins
+        /// The last value wins, with a warning. Used for node settings, which operators override in
+        /// wrapper scripts.
+        case lastWinsWithWarning
+        case reject
+    }
+
+    /// The heading under which help lists a setting.
+    package enum Section: String, CaseIterable, Sendable {
+        case node = "Node"
+        case cluster = "Cluster"
+        case gossip = "Gossip"
+        case security = "Security"
+        case storage = "Storage"
+        case limits = "Limits"
+        case logs = "Logs"
+        case tracing = "Tracing"
+        case connection = "Connection"
+        case matching = "Matching"
+        case following = "Following"
+        case output = "Output"
+        case load = "Load"
+        case general = "General"
+    }
+
+    /// The flag without its dashes.
+    package let flag: String
+    /// The key in the configuration file, such as `resp.port`; nil for a command-line-only flag.
+    package let key: String?
+    package let short: Character?
+    /// The short form of `--no-FLAG`.
+    package let shortNegation: Character?
+    package let kind: SettingKind
+    package let defaultValue: DefaultValue
+    package let section: Section
+    /// The names of the commands that accept this setting.
+    package let commands: [String]
+    package let help: String
+    /// The `SettingBinding` of a node setting; nil if a command reads the value by name. Its type
+    /// is erased, because it names the server's configuration, which this module does not import.
+    package let binding: (any Sendable)?
+    /// Whether the value is redacted in error messages and `config show`.
+    let isSecret: Bool
+    private let isRipgrepFlag: Bool
+
+    /// Declares a setting that can come from a flag, the environment, the configuration file or a
+    /// default. The names derive from the key: `resp.port` is `--resp-port` and
+    /// `GREPVINE_RESP_PORT`.
+    package init(
+        key: String, _ kind: SettingKind, default defaultValue: DefaultValue, _ section: Section,
+        for commands: [String], short: Character? = nil, isSecret: Bool = false, _ help: String
+    ) {
+        self.init(key, kind, nil, defaultValue, section, commands, short, isSecret: isSecret, help)
+    }
+
+    package init(
+        _ key: String, _ kind: SettingKind, _ binding: (any Sendable)?,
+        _ defaultValue: DefaultValue,
+        _ section: Section, _ commands: [String], _ short: Character?, isSecret: Bool,
+        _ help: String
+    ) {
+        self.key = key
+        flag = SettingReport.flag(of: key)
+        self.short = short
+        shortNegation = nil
+        self.kind = kind
+        self.binding = binding
+        self.defaultValue = defaultValue
+        self.section = section
+        self.commands = commands
+        self.help = help
+        self.isSecret = isSecret
+        isRipgrepFlag = false
+    }
+
+    /// Declares a command-line-only flag, without an environment variable or configuration key.
+    package init(
+        flag: String, short: Character? = nil, shortNegation: Character? = nil, _ kind: SettingKind,
+        default defaultValue: DefaultValue = .none, _ section: Section, for commands: [String],
+        isRipgrepFlag: Bool = false, _ help: String
+    ) {
+        self.flag = flag
+        key = nil
+        self.short = short
+        self.shortNegation = shortNegation
+        self.kind = kind
+        self.defaultValue = defaultValue
+        self.section = section
+        self.commands = commands
+        self.help = help
+        binding = nil
+        isSecret = false
+        self.isRipgrepFlag = isRipgrepFlag
+    }
+
+    var repeatPolicy: RepeatPolicy {
+        if kind.isList { return .accumulate }
+        if kind == .toggle || isRipgrepFlag { return .lastWins }
+        return commands.contains("serve") ? .lastWinsWithWarning : .reject
+    }
+
+    /// The environment variable, such as `GREPVINE_RESP_PORT`; nil for a command-line-only flag.
+    package var environmentName: String? {
+        guard key != nil else { return nil }
+        return "GREPVINE_" + String(flag.uppercased().map { $0 == "-" ? "_" : $0 })
+    }
+
+    /// The name used in `config show` and in error messages.
+    var name: String { key ?? flag }
+
+}

@@ -1,0 +1,131 @@
+import GrepvineDistCore
+
+/// The commands that take members out of the cluster.
+extension Command {
+    package static let leave = Command(
+        "leave", arguments: "NAME...", arity: 1...Int.max,
+        summary: "Move all data away from live members, and stop them.",
+        details: [
+            "Refuses if the other members are too few for the replication factor, or lack the"
+                + " space. For a process with several cores, give the process's --name.",
+            "Waits until the members have left and stopped. Exit code 1 means that the leave was"
+                + " aborted or that --timeout expired. Interrupting the command does not abort"
+                + " the leave; `grepvine topology abort` does.",
+        ]
+    ) { invocation in
+        try await invocation.watchTopology { watcher in
+            let first = try await watcher.fetch()
+            let names = invocation.names.filter {
+                !invocation.values.toggle("if-member") || !first.members(named: [$0]).isEmpty
+            }
+            guard !names.isEmpty else {
+                invocation.print(first)
+                return .success
+            }
+            let named = first.members(named: names).map(\.member.id)
+            let started = try await watcher.submit(.leave(names))
+            guard !invocation.values.toggle("no-wait") else {
+                return try await invocation.finish(&watcher) { _, _ in true }
+            }
+            let code = try await invocation.finish(&watcher) { report, _ in
+                let remaining = named.compactMap(report.topology.member)
+                guard remaining.allSatisfy({ $0.state == .leaving }) else {
+                    throw CommandError("the leave was aborted", .negative)
+                }
+                return remaining.isEmpty
+            }
+            for member in named.compactMap(started.member) {
+                try await watcher.awaitExit(of: member)
+            }
+            return code
+        }
+    }
+
+    package static let remove = Command(
+        "remove", arguments: "NAME...", arity: 1...Int.max,
+        summary: "Remove dead members, and restore their replicas on the others.",
+        details: [
+            "A member that has only just failed is removed once gossip has declared it dead."
+                + " Remove members that were lost together with one command.",
+            "Refuses without --force if the members may have the only copy of a write that was"
+                + " acknowledged at QUORUM.",
+            "Waits until all replicas are restored. Exit code 1 means that --timeout expired.",
+        ]
+    ) { invocation in
+        let (names, console) = (invocation.names, invocation.console)
+        return try await invocation.watchTopology { watcher in
+            let first = try await watcher.fetch()
+            if first.members(named: names).contains(where: { $0.state.condition == .unreachable }) {
+                console.printMessage("waiting for gossip to confirm the failure")
+            }
+            let (before, _) = try await watcher.wait(showsProgress: false) {
+                !$0.mayBeDeclaredDead(names, after: $1)
+            }
+            let force = invocation.values.toggle("force")
+            let started = try await watcher.submit(.remove(names, force: force))
+            for warning in started.removalWarnings(since: before, isForced: force) {
+                console.printMessage("grepvine: warning: \(warning)")
+            }
+            let waits = !invocation.values.toggle("no-wait")
+            return try await invocation.finish(&watcher) { report, _ in
+                !waits || report.topology.plan == nil
+            }
+        }
+    }
+}
+
+extension TopologyReport {
+    /// The members with one of these node names or process names.
+    func members(named names: [String]) -> [(member: Member, state: MemberState)] {
+        zip(topology.members, members).filter { member, state in
+            names.contains(state.name) || !member.process.isEmpty && names.contains(member.process)
+        }
+    }
+
+    /// Whether it is worth waiting longer for a named member to be declared dead. The connection to
+    /// a machine that has lost power stays open until a probe fails.
+    func mayBeDeclaredDead(_ names: [String], after elapsed: Duration) -> Bool {
+        members(named: names).contains {
+            switch $0.state.condition {
+            case .up, .recovering: elapsed < .seconds(3)
+            case .unreachable: elapsed < .seconds(60)
+            case .dead: false
+            }
+        }
+    }
+}
+
+extension Topology {
+    /// Describes the data and the redundancy that were lost with the members that `report` had and
+    /// this topology lacks. Only a forced removal can lose data.
+    func removalWarnings(since report: TopologyReport, isForced: Bool) -> [String] {
+        let old = report.topology
+        let recovering = zip(old.members, report.members).filter { $1.condition == .recovering }
+            .map(\.0.id)
+        var (lost, weakened) = (0, 0)
+        for partition in Partition.all where isForced {
+            let owners = old.establishedOwners(of: partition)
+            let kept = owners.filter { member($0) != nil }
+            if kept.isEmpty {
+                lost += 1
+            } else if kept.count < owners.count,
+                kept.count(where: { !recovering.contains($0) }) <= old.maxStaleOwners(of: partition)
+            {
+                weakened += 1
+            }
+        }
+        var warnings: [String] = []
+        if lost > 0 { warnings.append("\(lost) partitions had no other owner, and are now empty") }
+        if weakened > 0 {
+            warnings.append(
+                "\(weakened) partitions lost a majority of their owners, counting those that are"
+                    + " recovering; writes that only the removed members had are lost")
+        }
+        if targetCopies < replicas {
+            warnings.append(
+                "the remaining members can keep only \(targetCopies) of the \(replicas) replicas of"
+                    + " each key; add a node")
+        }
+        return warnings
+    }
+}

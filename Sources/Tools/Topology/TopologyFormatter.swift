@@ -1,0 +1,59 @@
+import GrepvineDistCore
+import GrepvineReports
+
+/// The text forms of a topology report.
+extension TopologyFormatter {
+    func text(_ layout: TextLayout = .standard) -> String {
+        var text = layout.paragraph(
+            "cluster \(topology.cluster), epoch \(topology.epoch), replicas \(topology.replicas)")
+        if let plan = topology.plan {
+            text += layout.paragraph(
+                "\(plan.isRollback ? "rolling back" : "rebalancing"): \(topology.remainingMoves) of"
+                    + " \(plan.moveCount) moves left, \(topology.rebalance.moves.count) in the"
+                    + " joint phase")
+        } else {
+            text += "nothing is moving\n"
+        }
+        func item(_ line: String) -> String { layout.paragraph(line, prefix: "  ", indent: 4) }
+        for obstacle in report.obstacles { text += item("held up: \(obstacle)") }
+        text += "\n" + table(layout)
+        if !report.waiting.isEmpty { text += "\nwaiting to join:\n" }
+        for node in report.waiting {
+            text += item("\(node.name) at \(node.address): \(node.reason)")
+        }
+        return text
+    }
+
+    /// Returns the text for the report of a change that was not made.
+    func previewText(_ layout: TextLayout = .standard) -> String {
+        let summary =
+            "the change needs \(topology.remainingMoves) moves, which copy about"
+            + " \(ByteSizeFormat.approximate(remainingBytes)); nothing was changed"
+        return layout.paragraph(summary) + "\n" + table(layout)
+    }
+
+    private func table(_ layout: TextLayout) -> String {
+        let columns = [
+            "name", "state", "condition", "address", "zone", "council", "weight", "partitions",
+            "share", "target", "share", "data",
+        ]
+        let (current, target) = (rows.map(\.current).reduce(0, +), rows.map(\.target).reduce(0, +))
+        let cells = rows.map { row -> [String] in
+            [
+                row.state.name, "\(row.member.state)", row.state.condition.rawValue,
+                "\(row.member.address)", row.member.zone.isEmpty ? "-" : row.member.zone,
+                row.isInCouncil ? "yes" : "no", "\(row.member.weight)", "\(row.current)",
+                Self.percent(row.current, of: current), "\(row.target)",
+                Self.percent(row.target, of: target),
+                row.state.dataBytes.map(ByteSizeFormat.approximate) ?? "-",
+            ]
+        }
+        return layout.table(columns, cells, leftAligned: 6, split: 6)
+    }
+
+    private static func percent(_ part: Int, of whole: Int) -> String {
+        let tenths = (part * 1000 + whole / 2) / max(1, whole)
+        return "\(tenths / 10).\(tenths % 10)%"
+    }
+
+}

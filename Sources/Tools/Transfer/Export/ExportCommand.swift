@@ -1,0 +1,129 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineJSON
+
+extension Command {
+    package static let export = Command(
+        "export", arguments: "[FILE]", arity: 0...1,
+        summary: "Write keys and values as NDJSON, in key order.",
+        details: [
+            "Writes one line for each key, with its type, expiry time and value, to FILE or to"
+                + " standard output. `grepvine import` restores them exactly. Keys are listed and"
+                + " read at QUORUM while writes continue, so an export is not a snapshot.",
+            "FILE is replaced only by a complete export. Exit code 3 means that some keys are"
+                + " missing; the others are then in FILE.partial.",
+        ]
+    ) { invocation in
+        let console = invocation.console
+        let reader = try EntryReader(invocation.values, maxBatchSize: ExportRun.maxBatchSize)
+        let name = invocation.arguments.first.flatMap { $0 == "-" ? nil : $0 }
+        let file = try name.map(ExportFile.init)
+        var run = ExportRun(invocation, reader, to: file?.output ?? console.output)
+        do {
+            try await invocation.cluster.allowingValueSize(Record.maxValueSize).use { client in
+                try await run.run(client)
+            }
+        } catch {
+            file?.discard()
+            throw error
+        }
+        guard run.reportGaps() else {
+            if let path = file?.partialPath {
+                console.printMessage("grepvine: the incomplete export is in \(path)")
+            }
+            return .partial
+        }
+        try file?.commit()
+        if file?.partialPath != nil { console.output.write("exported \(run.summary)\n") }
+        return .success
+    }
+}
+
+/// One run of `export`: lists the keys in pages, reads them in batches and writes their lines.
+private struct ExportRun {
+    /// The most values in memory at once.
+    static let maxBatchSize = 64
+
+    private let console: Console
+    private let output: BufferedOutput
+    private let writesDocuments: Bool
+    private var reader: EntryReader
+    private var progress: TransferProgress
+    private var omitted = 0
+
+    init(_ invocation: Invocation, _ reader: EntryReader, to output: BufferedOutput) {
+        console = invocation.console
+        self.output = output
+        self.reader = reader
+        writesDocuments = invocation.values.toggle("documents")
+        progress = TransferProgress(
+            "keys", isTerminal: console.errors.isTerminal,
+            start: CurrentProcess.monotonicNanoseconds)
+    }
+
+    var summary: String {
+        "\(BenchReport.grouped(progress.itemCount)) keys"
+            + " (\(ByteSizeFormat.approximate(progress.bytes)))"
+    }
+
+    mutating func run(_ client: Client) async throws {
+        defer { console.errors.write(progress.clearLineSequence) }
+        while !reader.isFinished, !output.isClosed {
+            for (key, result) in try await reader.next(client) { write(key, result) }
+            if !output.isTerminal { console.showProgress(&progress) }
+        }
+        guard output.flush(), !output.isClosed else {
+            throw CommandError("the export is incomplete: its output is closed or the disk is full")
+        }
+    }
+
+    /// Prints what is missing. Returns true if the export is complete.
+    func reportGaps() -> Bool {
+        let outcome = reader.pages.outcome(found: true)
+        for message in outcome.messages { console.printMessage("grepvine: \(message)") }
+        if omitted > 0 {
+            console.printMessage("grepvine: \(BenchReport.grouped(omitted)) keys were not exported")
+        }
+        return outcome.code == .success && omitted == 0
+    }
+
+    private mutating func write(_ key: Key, _ result: Result<Entry, Failure>) {
+        var line: [UInt8] = []
+        switch result {
+        case .failure(let failure): return omit(key, failure.cause)
+        case .success(let entry) where writesDocuments:
+            guard let document = entry.documentLine else {
+                return omit(key, "its value is not a JSON object; export it without --documents")
+            }
+            line = document
+        case .success(let entry):
+            ExportRecord(
+                key: key.bytes, contentType: entry.contentType, expiry: entry.expiry,
+                value: entry.value
+            ).appendLine(to: &line)
+        }
+        output.write(bytes: line)
+        progress.add(bytes: line.count)
+    }
+
+    private mutating func omit(_ key: Key, _ reason: String) {
+        omitted += 1
+        console.errors.write(progress.clearLineSequence)
+        console.printMessage(
+            "grepvine: \(JSONWriter.quoted(key.description)) was not exported: \(reason)")
+    }
+}
+
+extension Entry {
+    /// The value as a line of NDJSON, or nil if it is not a JSON object.
+    fileprivate var documentLine: [UInt8]? {
+        guard !contentType.isCollection else { return nil }
+        var batch = IngestBatch(prefix: [], keys: .generated(stem: []))
+        batch.documents.append(value, line: 1, ordinal: 0)
+        var scanner = IngestScanner(batch)
+        guard (try? scanner.scan(batch.documents.entries[0])) != nil else { return nil }
+        // In valid JSON, a raw line break can only be white space between tokens.
+        return value.filter { $0 != .lineFeed && $0 != UInt8(ascii: "\r") } + [.lineFeed]
+    }
+}

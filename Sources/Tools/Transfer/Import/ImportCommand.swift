@@ -1,0 +1,165 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineTransport
+
+extension Command {
+    package static let importDocuments = Command(
+        "import", arguments: "[FILE]", arity: 0...1,
+        summary: "Store the lines of an NDJSON file, or copy a Redis or Valkey server.",
+        details: [
+            "Each line is a JSON object, or a record that `grepvine export` wrote. FILE may be"
+                + " compressed with gzip, and - is standard input.",
+            "The import of an uncompressed file is a job. The same command resumes it after an"
+                + " interruption, and shares the work if it runs several times at once, also on"
+                + " other hosts. After the job has ended, the command imports the whole file again"
+                + " under the same keys. Other inputs cannot be resumed.",
+            "Exit code 3 means that lines were rejected, which are listed on standard error,"
+                + " that the import was interrupted or cancelled, or that keys were evicted.",
+            "With --from instead of FILE, the command copies the keys of a running Redis or Valkey"
+                + " server or cluster, with their expiry times. The copy is not a snapshot: stop"
+                + " the writes to the source first. Exit code 3 then means that the copy is"
+                + " incomplete; each key that was not copied is named on standard error.",
+        ]
+    ) { invocation in
+        if try MigrationOptions.isRequested(by: invocation) {
+            return try await Migration(invocation).run()
+        }
+        let importer = try Importer(invocation)
+        return try await invocation.cluster.allowingValueSize(Record.maxValueSize).use {
+            try await importer.run($0)
+        }
+    }
+}
+
+/// One run of `import`, which treats its input as a job or as a stream.
+private struct Importer {
+    /// The number of bytes of a generated key's stem, which are written in hexadecimal.
+    private static let stemLength = 12
+
+    private let invocation: Invocation
+    private let options: ImportOptions
+    private let input: ImportInput
+    private let interruption = Interruption()
+
+    init(_ invocation: Invocation) throws(CommandError) {
+        self.invocation = invocation
+        options = ImportOptions(invocation.values)
+        input = try ImportInput(invocation.arguments[0])
+    }
+
+    func run(_ client: Client) async throws -> ExitCode {
+        // This comes first, so that a wrong address or token fails before a large file is hashed.
+        let nodes = try await client.topology().members.filter { $0.state != .leaving }
+        // Files under /proc have content although their size is 0.
+        let size = input.regularFileSize ?? 0
+        let file = size > 0 ? try hash(size: size) : nil
+        interruption.install(on: invocation.console)
+        let retries = RetryPolicy(
+            limit: invocation.values.duration("retry-for"), isStopped: interruption.test)
+        let stem = file.map { Array($0.digest.prefix(Self.stemLength)) } ?? Self.newStem()
+        let sender = BatchSender(
+            client: client, nodes: nodes.map(\.address), template: options.emptyBatch(stem: stem),
+            retries: retries)
+        let report = ImportReport(
+            name: input.name, size: size, isJSON: invocation.values.toggle("json"),
+            console: invocation.console)
+        let run = ImportRun(options, sender: sender, report: report)
+        let evictions = await EvictionCheck(client, invocation.console)
+        let jobs = JobCalls(client: client, retries: retries)
+        do {
+            guard let file, try input.read(0..<min(2, size)) != ImportInput.gzipMagic else {
+                return try await stream(run, retries, evictions)
+            }
+            return try await share(file, run, jobs, evictions)
+        } catch {
+            let totals = sender.totals
+            let more = ", and up to \(BenchReport.grouped(totals.unconfirmed)) more may be stored"
+            report.note(
+                "this run stored \(BenchReport.grouped(totals.stored)) documents"
+                    + (totals.unconfirmed > 0 ? more : ""))
+            // The outcome of the last request may be that nothing was written.
+            if let failure = error as? Failure, totals.stored + totals.unconfirmed > 0 {
+                throw failure.with(.partial)
+            }
+            throw error
+        }
+    }
+
+    private func hash(size: Int) throws(CommandError) -> ImportFile {
+        let console = invocation.console
+        var progress = TransferProgress(
+            "MiB hashed", totalBytes: size, isTerminal: console.errors.isTerminal,
+            start: CurrentProcess.monotonicNanoseconds)
+        defer { console.errors.write(progress.clearLineSequence) }
+        return try ImportFile(input, size: size) { bytes in
+            progress.add(bytes: bytes)
+            console.showProgress(&progress)
+        }
+    }
+
+    /// Returns the current time and random bytes, so that the keys of later streams sort later.
+    private static func newStem() -> [UInt8] {
+        let time = SystemClock.wall().milliseconds
+        return (0..<6).reversed().map { UInt8(truncatingIfNeeded: time >> Int64($0 * 8)) }
+            + (6..<stemLength).map { _ in UInt8.random(in: 0...255) }
+    }
+
+    private func stream(_ run: ImportRun, _ retries: RetryPolicy, _ evictions: EvictionCheck)
+        async throws -> ExitCode
+    {
+        var reader = StreamReader(input)
+        func noteStop() {
+            run.report.note(
+                "the import stopped after line \(run.position.counts.lines); some later lines may"
+                    + " be stored, and this input cannot be resumed")
+        }
+        do {
+            let isComplete = try await run.load(&reader, from: .init(offset: 0), line: 1) {
+                run.report.showProgress(documents: run.report.own.applied, bytes: input.bytesRead)
+                // Reading blocks this thread, which the batches in flight may need.
+                await Task.yield()
+                return !retries.isStopped()
+            }
+            if !isComplete { noteStop() }
+            let loss = await evictions.problem()
+            if let loss { run.report.note(loss) }
+            return run.report.finish(job: nil, isComplete: isComplete && loss == nil)
+        } catch {
+            noteStop()
+            throw error
+        }
+    }
+
+    private func share(
+        _ file: ImportFile, _ run: ImportRun, _ jobs: JobCalls, _ evictions: EvictionCheck
+    ) async throws -> ExitCode {
+        let work = ImportJob(
+            name: String(input.name.unicodeScalars.suffix(60)), size: file.size,
+            fingerprint: options.fingerprint(content: file.digest),
+            partSize: invocation.values.byteCount("part-size"))
+        let job = try await jobs.open(
+            work, restarts: invocation.values.toggle("restart"), report: run.report)
+        let worker = ImportWorker(
+            job, file: file, run: run, jobs: jobs, hostName: invocation.console.hostName)
+        func noteStop() {
+            let job = worker.job
+            run.report.note(
+                job.isFinished
+                    ? "job \(job.id) is \(job.state)"
+                    : "job \(job.id) is unfinished, with \(BenchReport.grouped(job.counts.applied))"
+                        + " documents stored; run the same command again to resume")
+        }
+        do {
+            try await worker.work()
+        } catch {
+            noteStop()
+            throw error
+        }
+        let isComplete = worker.job.state == .completed
+        if !isComplete { noteStop() }
+        try file.checkSize()
+        let loss = await evictions.problem()
+        if let loss { run.report.note(loss) }
+        return run.report.finish(job: worker.job, isComplete: isComplete && loss == nil)
+    }
+}

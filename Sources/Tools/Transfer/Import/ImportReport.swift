@@ -1,0 +1,100 @@
+import GrepvineDistCore
+import GrepvineJSON
+
+/// The output of `import`: progress, rejected lines and the summary.
+final class ImportReport {
+    /// The number of rejected lines after which further ones are only counted.
+    private static let maxNamedLines = 1000
+
+    /// The counts of the lines that this process has handled.
+    private(set) var own = JobCounts()
+    private let console: Console
+    private let name: String
+    private let isJSON: Bool
+    private let start = CurrentProcess.monotonicNanoseconds
+    private var progress: TransferProgress
+    private var namedLines = 0
+    /// The rejections since `takeErrors` was last called, one entry for each code.
+    private var errors: [JobError] = []
+
+    /// - Parameter size: The size of the input in bytes; 0 if it is unknown.
+    init(name: String, size: Int, isJSON: Bool, console: Console) {
+        (self.console, self.name, self.isJSON) = (console, name, isJSON)
+        progress = TransferProgress(
+            "documents", totalBytes: size, isTerminal: console.errors.isTerminal, start: start)
+    }
+
+    func note(_ message: String) {
+        console.errors.write(progress.clearLineSequence)
+        console.printMessage("grepvine: \(message)")
+    }
+
+    func showProgress(documents: Int, bytes: Int) {
+        progress.update(items: documents, bytes: bytes)
+        console.showProgress(&progress)
+    }
+
+    /// Counts the result of a batch and prints its rejected lines.
+    func add(_ result: IngestResult) {
+        own.applied.add(reported: result.stored)
+        own.rejected.add(reported: result.rejected)
+        for error in result.errors {
+            let index = errors.firstIndex { $0.code == error.code }
+            let count = (index.map { errors.remove(at: $0).count } ?? 0) + 1
+            errors.append(
+                JobError(
+                    code: error.code, message: "line \(error.line): \(error.reason)", count: count))
+            printRejection("\(name):\(error.line): \(error.code): \(error.reason)")
+        }
+        guard result.rejected > result.errors.count, let last = result.errors.last else { return }
+        let count = result.rejected - result.errors.count
+        printRejection("\(name): \(count) more rejected in the batch with line \(last.line)")
+    }
+
+    func takeErrors() -> [JobError] {
+        defer { errors = [] }
+        return errors
+    }
+
+    /// Prints the summary and returns the exit code.
+    ///
+    /// - Parameter job: The job of a file, whose counts include other runs; nil for a stream.
+    func finish(job: Job?, isComplete: Bool) -> ExitCode {
+        let counts = job?.counts ?? own
+        if let job, counts.rejected > own.rejected {
+            note(
+                "other runs of this import rejected \(counts.rejected - own.rejected) lines;"
+                    + " the latest errors of job \(job.id) are:")
+            for error in job.errors { note("\(error.worker): \(error.code): \(error.message)") }
+        }
+        console.errors.write(progress.clearLineSequence)
+        _ = console.errors.flush()
+        let seconds = (Double(CurrentProcess.monotonicNanoseconds - start) / 1e8).rounded() / 10
+        if isJSON {
+            console.output.write(
+                JSONWriter.line { json in
+                    json.member("job", job?.id)
+                    json.member("complete", isComplete)
+                    json.member("stored", counts.applied)
+                    json.member("rejected", counts.rejected)
+                    json.member("stored_by_this_run", own.applied)
+                    json.member("seconds", seconds)
+                })
+        } else {
+            let share =
+                counts.applied == own.applied
+                ? "" : " (\(BenchReport.grouped(own.applied)) by this run)"
+            console.output.write(
+                "imported \(BenchReport.grouped(counts.applied)) documents\(share),"
+                    + " \(BenchReport.grouped(counts.rejected)) rejected, in \(seconds) s"
+                    + "\(isComplete ? "" : "; the import is incomplete")\n")
+        }
+        return isComplete && counts.rejected == 0 ? .success : .partial
+    }
+
+    private func printRejection(_ message: String) {
+        namedLines += 1
+        if namedLines <= Self.maxNamedLines { note(message) }
+        if namedLines == Self.maxNamedLines + 1 { note("further rejected lines are only counted") }
+    }
+}

@@ -1,0 +1,91 @@
+import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineTransport
+
+/// The loop of an import: splits a source into batches, sends them and reports their results.
+final class ImportRun {
+    /// The position before which all lines are handled, and their counts.
+    struct Position {
+        var offset: Int
+        var counts = JobCounts()
+    }
+
+    /// The longest time for which a slow producer's lines wait for a full batch.
+    private static let flushInterval = Duration.milliseconds(250)
+
+    let report: ImportReport
+    /// The acknowledged position in the current source. It stays valid after an error.
+    private(set) var position = Position(offset: 0)
+    private let options: ImportOptions
+    private let sender: BatchSender
+
+    init(_ options: ImportOptions, sender: BatchSender, report: ImportReport) {
+        (self.options, self.sender, self.report) = (options, sender, report)
+    }
+
+    /// Imports the lines of a source.
+    ///
+    /// - Parameters:
+    ///   - start: The offset of the source in the input, and the counts to continue from.
+    ///   - line: The number of the source's first line.
+    ///   - continues: Called after each read. If it returns false, the batches in flight are
+    ///     finished and no more is read.
+    /// - Returns: Whether the source was imported to its end.
+    func load(
+        _ source: inout some ImportSource, from start: Position, line: Int,
+        continues: () async throws -> Bool
+    ) async throws -> Bool {
+        position = start
+        var splitter = DocumentSplitter(
+            maxDocumentSize: options.maxLineSize, offset: UInt64(start.offset), line: line,
+            acceptsArrays: false)
+        var pipeline = BatchPipeline(window: sender.window, offset: start.offset, line: line) {
+            [sender] batch throws(Failure) in try await sender.send(batch)
+        }
+        var isAtEnd = false
+        var flushTime = SystemClock.instant() + Self.flushInterval
+        do {
+            while !isAtEnd, try await continues() {
+                let bytes = try source.read()
+                bytes?.withUnsafeBytes { splitter.append($0) }
+                let isIdle = bytes?.isEmpty == true
+                if isIdle || SystemClock.instant() >= flushTime {
+                    splitter.flush()
+                    flushTime = SystemClock.instant() + Self.flushInterval
+                }
+                isAtEnd = bytes == nil
+                if isAtEnd { splitter.finish() }
+                while let batch = splitter.nextBatch() { try await submit(batch, to: &pipeline) }
+                if isIdle { try await drain(&pipeline) }
+            }
+        } catch {
+            try? await drain(&pipeline)
+            throw error
+        }
+        try await drain(&pipeline)
+        return isAtEnd
+    }
+
+    private func submit(
+        _ lines: DocumentSplitter.Batch, to pipeline: inout BatchPipeline
+    ) async throws(Failure) {
+        let (batch, end) = (ImportBatch(lines, options), Int(lines.endOffset))
+        pipeline.window = sender.window
+        while pipeline.mustWait(batch, endOffset: end), let done = try await pipeline.next() {
+            record(done)
+        }
+        pipeline.start(batch, endOffset: end, nextLine: lines.nextLine)
+    }
+
+    private func drain(_ pipeline: inout BatchPipeline) async throws(Failure) {
+        while let done = try await pipeline.next() { record(done) }
+    }
+
+    private func record(_ done: BatchPipeline.Acknowledgement) {
+        position.offset = done.endOffset
+        position.counts.applied.add(reported: done.result.stored)
+        position.counts.rejected.add(reported: done.result.rejected)
+        position.counts.lines += done.lines.count
+        report.add(done.result)
+    }
+}

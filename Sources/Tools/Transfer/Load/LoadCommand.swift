@@ -1,0 +1,146 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineDocuments
+
+extension Command {
+    package static let load = Command(
+        "load", arguments: "PATH…", arity: 1...10_000,
+        summary: "Store files in the cluster, descending into directories.",
+        details: [
+            "Each file is stored as a document whose key is its path as given. Symbolic"
+                + " links inside directories are not followed.",
+            "Exit code 2 means that a path does not exist, 3 that some files could not be"
+                + " read or stored; they are listed on standard error. Loading stops early if"
+                + " the cluster is full. The exit code is also 3 if the cluster evicts keys.",
+        ]
+    ) { invocation in
+        let values = invocation.values
+        let walk = DocumentWalk(
+            invocation.arguments.map(\.bytes), maxFileSize: values.byteCount("max-value-size"))
+        return try await invocation.cluster.allowingValueSize(values.byteCount("max-value-size"))
+            .use {
+                await LoadRun(invocation, walk).run($0)
+            }
+    }
+}
+
+/// One run of `load`: stores files concurrently, shows progress and prints a summary.
+struct LoadRun {
+    /// The result of storing one file.
+    enum Outcome: Hashable, Sendable {
+        case stored(bytes: Int)
+        case rejected(RejectedPath)
+        /// The replicas were out of memory or overloaded, even after several seconds of retries.
+        case overloaded(RejectedPath)
+        /// No node is reachable, so the remaining files would fail too.
+        case aborted(CommandError)
+    }
+
+    private let walk: DocumentWalk
+    private let console: Console
+    private let naming: PathToKeyMapping
+    private let maxDocuments: Int
+    private let level: Consistency?
+    private let maxValueSize: Int
+    private let isJSON: Bool
+    private let cluster: ClientFactory
+
+    init(_ invocation: Invocation, _ walk: DocumentWalk) {
+        let values = invocation.values
+        self.walk = walk
+        console = invocation.console
+        naming = PathToKeyMapping(
+            prefix: values.rawValue("prefix") ?? "", strip: values.rawValue("strip") ?? "")
+        maxDocuments = values.integer("concurrency")
+        level = values.consistency("consistency")
+        maxValueSize = values.byteCount("max-value-size")
+        isJSON = values.toggle("json")
+        cluster = invocation.cluster
+    }
+
+    func run(_ client: Client) async -> ExitCode {
+        let evictions = await EvictionCheck(client, console)
+        let start = CurrentProcess.monotonicNanoseconds
+        var progress = TransferProgress(
+            "files", total: walk.files.count, totalBytes: walk.totalBytes,
+            isTerminal: console.errors.isTerminal, start: start)
+        var report = LoadReport(walk)
+        var files = walk.files.makeIterator()
+        await UploadWindow(maxCount: maxDocuments).run { () -> (DocumentFile, Int)? in
+            files.next().map { ($0, $0.size) }
+        } upload: { file in
+            await store(file, client)
+        } completed: { _, outcome in
+            if case .stored(let bytes) = outcome {
+                progress.add(bytes: bytes)
+            } else if report.abortError != nil {
+                return false
+            }
+            report.add(outcome)
+            console.showProgress(&progress)
+            return report.abortError == nil
+        }
+        console.errors.write(progress.clearLineSequence)
+        for line in report.lines { console.printMessage(line) }
+        let seconds = Double(CurrentProcess.monotonicNanoseconds - start) / 1e9
+        console.output.write(
+            isJSON ? report.json(seconds: seconds) : report.summary(seconds: seconds))
+        return await evictions.finish(report.exitCode)
+    }
+
+    private func store(_ file: DocumentFile, _ client: Client) async -> Outcome {
+        func rejection(_ reason: String) -> RejectedPath {
+            RejectedPath(path: file.path, reason: reason)
+        }
+        guard let key = naming.key(for: file.path) else {
+            return .rejected(
+                rejection("key would be empty or longer than the limit of \(Key.maxLength) bytes"))
+        }
+        switch FileReader.read(file.path, limit: maxValueSize) {
+        case .failure(let readError): return .rejected(rejection(readError.reason))
+        case .success(let bytes):
+            var type = ContentType(path: file.path, content: bytes)
+            do throws(SchemaViolation) {
+                let plan = DocumentPlan(type: type, expiration: nil, rule: (ttl: nil, schema: nil))
+                _ = try plan.check(bytes)
+            } catch {
+                // The extension is wrong, so the content decides.
+                type = ContentType(path: [], content: bytes)
+            }
+            do throws(Failure) {
+                try await client.setWithRetries(key, bytes, type, at: level)
+                return .stored(bytes: bytes.count)
+            } catch {
+                let commandError = CommandError(error)
+                if commandError.code == .unreachable {
+                    return .aborted(cluster.commandError(error))
+                }
+                return error.code == .overloaded
+                    ? .overloaded(rejection(commandError.message))
+                    : .rejected(rejection(commandError.message))
+            }
+        }
+    }
+}
+
+extension Client {
+    /// Sets a value, retrying transient errors with exponential backoff. Retrying is safe because
+    /// it writes the same bytes.
+    func setWithRetries(
+        _ key: Key, _ bytes: [UInt8], _ type: ContentType, expiration: Expiration = .never,
+        at level: Consistency?
+    ) async throws(Failure) {
+        _ = try await RetryPolicy.run(attempts: 6, while: \.isRetryable) {
+            try await set(key, bytes, contentType: type, expiration: expiration, consistency: level)
+        }
+    }
+}
+
+extension Console {
+    /// Writes a progress line to standard error if one is due.
+    package func showProgress(_ progress: inout TransferProgress) {
+        guard let line = progress.lineIfDue(at: CurrentProcess.monotonicNanoseconds) else { return }
+        errors.write(line)
+        _ = errors.flush()
+    }
+}

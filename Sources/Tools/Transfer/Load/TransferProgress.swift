@@ -1,0 +1,89 @@
+import GrepvineDistCore
+
+/// Tracks the progress of a transfer of files or keys and formats periodic status lines. Times are
+/// monotonic nanoseconds.
+package struct TransferProgress: Sendable {
+    /// The plural noun for the counted items: "files" or "keys".
+    private let unitName: String
+    /// The total number of items; nil if unknown.
+    private let total: Int?
+    /// The total size; 0 if unknown. With a total size but no total number, a bar is drawn.
+    private let totalBytes: Int
+    /// On a terminal one line is redrawn ten times a second; otherwise a new line is printed every
+    /// five seconds.
+    let isTerminal: Bool
+    package private(set) var itemCount = 0
+    package private(set) var bytes = 0
+    private var earlier: (items: Int, bytes: Int)?
+    private let start: Int64
+    private var lastShown: Int64
+
+    package init(
+        _ unitName: String, total: Int? = nil, totalBytes: Int = 0, isTerminal: Bool, start: Int64
+    ) {
+        self.unitName = unitName
+        self.total = total
+        self.totalBytes = totalBytes
+        self.isTerminal = isTerminal
+        self.start = start
+        lastShown = start
+    }
+
+    package mutating func add(items: Int = 1, bytes: Int) {
+        itemCount += items
+        self.bytes += bytes
+    }
+
+    /// Replaces the counts with those of a job that several processes may share. The counts of the
+    /// first call are earlier work, which does not count towards the rates.
+    mutating func update(items: Int, bytes: Int) {
+        earlier = earlier ?? (items, bytes)
+        (itemCount, self.bytes) = (items, bytes)
+    }
+
+    /// Returns the text to write to standard error, or nil if no update is due yet.
+    mutating func lineIfDue(at now: Int64) -> String? {
+        let interval: Int64 = isTerminal ? 100_000_000 : 5_000_000_000
+        guard now - lastShown >= interval else { return nil }
+        lastShown = now
+        return isTerminal ? "\r\u{1b}[K" + text(at: now) : text(at: now) + "\n"
+    }
+
+    /// The escape sequence that clears the progress line; empty if not on a terminal.
+    package var clearLineSequence: String { isTerminal ? "\r\u{1b}[K" : "" }
+
+    private func text(at now: Int64) -> String {
+        let seconds = Double(max(1, now - start)) / 1e9
+        let (items, size) = (itemCount - (earlier?.items ?? 0), bytes - (earlier?.bytes ?? 0))
+        if total == nil, totalBytes > 0 { return bar(bytesPerSecond: Double(size) / seconds) }
+        func part(_ done: String, _ all: String) -> String {
+            total == nil ? done : "\(done) of \(all)"
+        }
+        var text =
+            part(BenchReport.grouped(itemCount), BenchReport.grouped(total ?? 0)) + " \(unitName)"
+        let done = ByteSizeFormat.approximate(bytes)
+        text += ", " + (totalBytes > 0 ? part(done, ByteSizeFormat.approximate(totalBytes)) : done)
+        text += ", \(BenchReport.grouped(Int(Double(items) / seconds))) \(unitName)/s"
+        text += ", \(ByteSizeFormat.approximate(Int(Double(size) / seconds)))/s"
+        if let total, itemCount > 0, itemCount < total {
+            let rest = seconds * (Double(total) / Double(itemCount) - 1)
+            text += ", \(Int(rest.rounded(.up))) s left"
+        }
+        return text
+    }
+
+    /// A line that fits a terminal of 80 columns, so that it can be redrawn.
+    private func bar(bytesPerSecond rate: Double) -> String {
+        let width = 20
+        let done = min(max(0, bytes), totalBytes)
+        let filled = done * width / totalBytes
+        let bar =
+            String(repeating: "#", count: filled)
+            + String(repeating: "-", count: width - filled)
+        let rest =
+            rate >= 1 ? ", \(Int((Double(totalBytes - done) / rate).rounded(.up))) s left" : ""
+        return (isTerminal ? "[\(bar)] " : "") + "\(done * 100 / totalBytes)%,"
+            + " \(BenchReport.grouped(itemCount)) \(unitName),"
+            + " \(ByteSizeFormat.approximate(Int(max(0, rate))))/s\(rest)"
+    }
+}

@@ -1,0 +1,31 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineQueries
+
+@Suite("Grep hits that exceed a frame")
+struct OversizedHitTests {
+    /// Returns a hit with `count` lines of `length` bytes, of which the middle one matches.
+    private static func hit(lines count: Int, length: Int) -> DocumentHit {
+        let text = [UInt8](repeating: 120, count: length)
+        let lines = (0..<count).map { index in
+            DocumentHit.Line(
+                number: index + 1, offset: index * length, text: text, isMatch: index == count / 2,
+                matches: index == count / 2 ? [0..<6] : [])
+        }
+        return DocumentHit(key: "jobs", version: .zero, matchingLines: 1, matches: 1, lines: lines)
+    }
+
+    @Test(
+        "a single match is kept when its context or its own line is too large",
+        arguments: zip([25, 1], [1 << 20, 20 << 20]))
+    func singleMatch(lines: Int, length: Int) {
+        var hit = Self.hit(lines: lines, length: length)
+        hit.truncateToFrame()
+        let (fits, numbers) = (!hit.exceedsFrame, hit.lines.map(\.number))
+        let matches = hit.lines.flatMap(\.matches)
+        #expect(fits)
+        #expect(numbers == [lines / 2 + 1])
+        #expect(matches == [0..<6])
+    }
+}

@@ -1,0 +1,90 @@
+import GrepvineDistCore
+import GrepvineStorage
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+/// Three nodes whose replicas a test fills separately. The first node coordinates, and prefers the
+/// other two as replicas.
+struct QuorumGrepCluster {
+    struct Result {
+        var hits: [DocumentHit] = []
+        var summary: GrepSummary?
+
+        var keys: [Key] { hits.map(\.key) }
+        var isComplete: Bool { summary?.isComplete ?? false }
+        var lines: [String] {
+            hits.flatMap(\.lines).map { String(decoding: $0.bytes, as: UTF8.self) }
+        }
+    }
+
+    let cluster: ThreeNodeCluster
+    private static let request = RequestID(session: 1, number: 1)
+
+    init(owners: Int = 3, _ configure: (inout NodeConfiguration) -> Void = { _ in }) {
+        cluster = ThreeNodeCluster(owners: owners, configure)
+        cluster.install(cluster.topology(ownedBy: Array([1, 2, 0].prefix(owners))))
+    }
+
+    var metrics: GrepMetrics { cluster.nodes[0].metrics.grep }
+
+    static func version(_ number: Int) -> Version {
+        Version(clock: HybridTimestamp(TestNode.start + .milliseconds(number - 100)), origin: 8)
+    }
+
+    /// Stores a value, or a tombstone for nil, on the given nodes.
+    func store(_ key: Key, _ text: String?, _ number: Int, expiry: WallTime? = nil, on: [Int]) {
+        let version = Self.version(number)
+        let record = text.map {
+            Record(key: key, version: version, expiry: expiry, value: Array($0.utf8))
+        }
+        let bytes = (record ?? .tombstone(key, version)).encoded()
+        for index in on {
+            _ = cluster.nodes[index].node.withReplica { $0.merge(bytes, expected: nil, &$1) }
+        }
+    }
+
+    /// Runs a grep at QUORUM.
+    ///
+    /// - Parameter afterSnapshots: Runs once the replicas have taken their snapshots.
+    func grep(
+        _ configure: (inout GrepQuery) -> Void = { _ in }, afterSnapshots: () -> Void = {}
+    ) -> Result {
+        var query = GrepQuery("needle")
+        query.consistency = .quorum
+        configure(&query)
+        send(.grep(query))
+        _ = cluster.exchange()
+        afterSnapshots()
+        var result = Result()
+        for _ in 0..<500 where result.summary == nil {
+            if !step(&result) { cluster.advance(.milliseconds(100)) }
+        }
+        while step(&result) {}
+        return result
+    }
+
+    private func send(_ request: Request) {
+        let test = cluster.nodes[0]
+        test.node.handle(.request(request, Self.request, deadline: nil), at: test.now)
+    }
+
+    /// Delivers frames and runs searches. Returns false if there was nothing to do.
+    private func step(_ result: inout Result) -> Bool {
+        var hasWorked = !cluster.exchange().isEmpty
+        for test in cluster.nodes {
+            let effects = test.node.effects
+            test.node.effects = []
+            for effect in effects {
+                if test.search(effect) { hasWorked = true }
+                guard case .reply(.hits(let batch), Self.request) = effect else { continue }
+                hasWorked = true
+                result.hits += batch.hits
+                result.summary = batch.summary
+                if batch.summary == nil { send(.grepNext(stream: batch.stream)) }
+            }
+        }
+        return hasWorked
+    }
+}

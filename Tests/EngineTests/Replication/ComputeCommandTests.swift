@@ -1,0 +1,208 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Fences and leases of get-or-compute")
+struct ComputeCommandTests {
+    private typealias Step = (reply: CommandReply, version: Version)
+
+    private static let value = ComputeCommand.Value(Array("computed".utf8), .text, .never)
+    private static let acquire = ComputeCommand.acquire(holder: 1, ttl: .seconds(5), replacing: nil)
+
+    private static func cluster(_ configure: (inout NodeConfiguration) -> Void = { _ in }) throws
+        -> ThreeNodeCluster
+    {
+        let cluster = ThreeNodeCluster(owners: 3, zones: ["", "", ""], configure)
+        var draft = TopologyDraft(try #require(cluster.nodes[0].topology))
+        draft.settings.version = 1
+        cluster.install(draft.build())
+        return cluster
+    }
+
+    /// Sends requests at once, by default from different connections, and returns the responses in
+    /// order.
+    private func responses(
+        to requests: [Request], session: UInt64? = nil, _ cluster: ThreeNodeCluster
+    ) -> [Response] {
+        let test = cluster.nodes[0]
+        defer { test.node.effects = [] }
+        for (number, request) in requests.enumerated() {
+            let id = RequestID(session: session ?? 100 + UInt64(number), number: UInt64(number))
+            test.node.handle(.request(request, id, deadline: nil), at: test.now)
+        }
+        _ = cluster.exchange()
+        var responses: [(response: Response, number: UInt64)] = []
+        for case .reply(let response, let id) in test.effects {
+            responses.append((response, id.number))
+        }
+        return responses.sorted { $0.number < $1.number }.map(\.response)
+    }
+
+    @discardableResult
+    private func send(_ command: ComputeCommand, on key: Key = "k", _ cluster: ThreeNodeCluster)
+        throws -> Step
+    {
+        try step(responses(to: [.atomic(key, AtomicCommand(command))], cluster).first)
+    }
+
+    private func step(_ response: Response?) throws -> Step {
+        if case .failure(let failure) = response { throw failure }
+        guard case .atomic(let reply, let version) = response else {
+            throw Failure(.badRequest, "no reply")
+        }
+        return (reply, version)
+    }
+
+    @Test(
+        "every form of delete replaces the fence of a missing key (C7)",
+        arguments: [
+            [["DEL", "k"]], [["UNLINK", "k"]], [["GETDEL", "k"]], [["DEL", "other", "k"]],
+            [["UNLINK", "k", "other"]], [["MULTI"], ["DEL", "k"], ["EXEC"]],
+            [["MULTI"], ["GET", "other"], ["GETDEL", "k"], ["EXEC"]],
+            [["MULTI"], ["SET", "k", "v"], ["DEL", "k"], ["EXEC"]],
+            [["SET", "k", "v"], ["DEL", "k"]], [["FLUSHALL"]],
+            [["EVAL", "return redis.call('del', KEYS[1])", "1", "k"]],
+            [["EVAL", "return redis.call('del', KEYS[1], KEYS[2])", "2", "k", "other"]],
+        ])
+    func deletes(_ commands: [[String]]) throws {
+        let cluster = try Self.cluster()
+        let fence = try send(.fence, cluster)
+        #expect(fence.reply == .ok)
+        for command in commands {
+            let reply = cluster.call([command]).reply
+            #expect(!reply.isEmpty && !reply.hasPrefix("-"))
+        }
+        cluster.advance(.seconds(1))
+        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .null)
+        #expect(cluster.call([["GET", "k"]]).reply == "$-1\r\n")
+    }
+
+    @Test("reads and deletes of other keys leave the fence, and a filled key is a plain value")
+    func fills() throws {
+        let cluster = try Self.cluster()
+        let fence = try send(.fence, cluster)
+        let commands = [
+            ["GET", "k"], ["DEL", "a", "b"], ["MULTI"], ["EXISTS", "k"], ["DEL", "a"], ["EXEC"],
+            ["EVAL", "return redis.call('get', KEYS[1])", "1", "k"],
+        ]
+        for command in commands { #expect(!cluster.call([command]).reply.isEmpty) }
+        #expect(try send(.inspect, on: "a", cluster).version == .zero)
+        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .ok)
+        #expect(cluster.call([["GET", "k"]]).reply == "$8\r\ncomputed\r\n")
+        #expect(try send(.fence, cluster).reply == .integer(-1))
+    }
+
+    @Test("a new fence keeps the holder of the old one from storing")
+    func successor() throws {
+        let cluster = try Self.cluster()
+        let (first, second) = (try send(.fence, cluster), try send(.fence, cluster))
+        #expect(try send(.fill(ifVersion: first.version, Self.value), cluster).reply == .null)
+        let third = try send(.fill(ifVersion: second.version, nil), cluster)
+        #expect(try send(.fill(ifVersion: second.version, Self.value), cluster).reply == .null)
+        #expect(try send(.fill(ifVersion: third.version, Self.value), cluster).reply == .ok)
+    }
+
+    @Test("a delete that is queued behind a fence does not share its round (C7)")
+    func ownRound() throws {
+        let cluster = try Self.cluster()
+        let commands = [AtomicCommand("getdel"), AtomicCommand(.fence), AtomicCommand("getdel")]
+        let replies = responses(to: commands.map { .atomic("k", $0) }, cluster)
+        let fence = try step(replies.dropFirst().first)
+        #expect(fence.reply == .ok)
+        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .null)
+    }
+
+    @Test("an expired value is replaced only if a delete would have changed its version (C7)")
+    func expiredBase() throws {
+        let cluster = try Self.cluster()
+        _ = cluster.call([["SET", "plain", "v", "PX", "50"], ["SET", "k", "v", "NX", "PX", "50"]])
+        let (plain, atomic) = (
+            try send(.inspect, on: "plain", cluster), try send(.inspect, cluster)
+        )
+        #expect(plain.reply == .integer(50))
+        cluster.advance(.milliseconds(60))
+        let refused = try send(.fill(ifVersion: plain.version, Self.value), on: "plain", cluster)
+        #expect(refused.reply == .null)
+        #expect(try send(.fill(ifVersion: atomic.version, Self.value), cluster).reply == .ok)
+    }
+
+    @Test("a lease has one holder until it expires or is released, and is no key")
+    func lease() throws {
+        let cluster = try Self.cluster()
+        let key = Key([UInt8](repeating: 97, count: Key.maxLength))
+        let rival = ComputeCommand.acquire(holder: 2, ttl: .seconds(5), replacing: nil)
+        func reply(_ command: ComputeCommand) throws -> CommandReply {
+            try send(command, on: key, cluster).reply
+        }
+        #expect(try reply(.acquire(holder: 1, ttl: .milliseconds(50), replacing: nil)) == .ok)
+        #expect(try reply(rival) == .null)
+        #expect(try reply(.release(holder: 2, nil)) == .null)
+        #expect(cluster.call([["DBSIZE"], ["KEYS", "*"]]).reply == ":0\r\n*0\r\n")
+        cluster.advance(.milliseconds(60))
+        #expect(try reply(rival) == .ok)
+        #expect(try reply(.renew(holder: 1, ttl: .seconds(5))) == .null)
+        let fence = try send(.fence, on: key, cluster).version
+        #expect(try reply(.release(holder: 2, .init(fence: fence, ttl: .seconds(5)))) == .ok)
+        #expect(try reply(Self.acquire) == .text("\(fence)"))
+        #expect(try reply(.acquire(holder: 1, ttl: .seconds(5), replacing: fence)) == .ok)
+    }
+
+    @Test("a read that is queued behind a lease command does not require the lease's version")
+    func readAfterLease() throws {
+        let cluster = try Self.cluster()
+        try send(.fence, cluster)
+        let requests: [Request] = [.atomic("k", AtomicCommand(Self.acquire)), .get("k", .one)]
+        #expect(
+            responses(to: requests, session: 99, cluster) == [.atomic(.ok, .zero), .entry(nil)])
+    }
+
+    @Test("a fence and a lease survive the eviction of the values around them")
+    func eviction() throws {
+        let cluster = try Self.cluster {
+            ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo)
+        }
+        cluster.advance(.milliseconds(200))
+        try send(Self.acquire, cluster)
+        let fence = try send(.fence, cluster)
+        let value = String(repeating: "v", count: 8000)
+        for key in 0..<800 { _ = cluster.call([["SET", "k\(key)", value]]) }
+        #expect(cluster.value(of: "k0", at: 0) == nil)
+        #expect(try send(.renew(holder: 1, ttl: .seconds(5)), cluster).reply == .ok)
+        #expect(try send(.fill(ifVersion: fence.version, Self.value), cluster).reply == .ok)
+        let evicted = try send(.fence, on: "k0", cluster)
+        let stored = try send(.fill(ifVersion: evicted.version, Self.value), on: "k0", cluster)
+        #expect(stored.reply == .ok)
+    }
+
+    @Test("a node keeps only as many \"not found\" results as its memory limit allows")
+    func limit() throws {
+        let cluster = try Self.cluster { $0.limits.maxMemory = 4 << 20 }
+        let result = ComputeCommand.NotFound(
+            fence: try send(.fence, cluster).version, ttl: .seconds(60))
+        for number in 0..<1100 {
+            try send(Self.acquire, on: "k\(number)", cluster)
+            try send(.release(holder: 1, result), on: "k\(number)", cluster)
+        }
+        #expect(cluster.nodes[0].node.replica.store.expiringInternalKeys == 1023)
+    }
+
+    @Test("invalid arguments and a lease command in a batch are refused")
+    func invalid() throws {
+        let cluster = try Self.cluster()
+        let commands = [
+            AtomicCommand(.acquire(holder: 1, ttl: .seconds(61), replacing: nil)),
+            AtomicCommand(.fill(ifVersion: .zero, .init([1], .system, .never))),
+            AtomicCommand(ComputeCommand.fillName, "x"), AtomicCommand(ComputeCommand.leaseName),
+            AtomicCommand(batching: [AtomicCommand(Self.acquire)]),
+        ]
+        for response in responses(to: commands.map { .atomic("k", $0) }, cluster) {
+            let reply = try step(response).reply
+            #expect((reply.elements.first ?? reply) == .error("ERR syntax error"))
+        }
+    }
+}

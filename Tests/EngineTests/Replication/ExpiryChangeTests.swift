@@ -1,0 +1,88 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("A change of expiry beside a writer")
+struct ExpiryChangeTests {
+    /// A key's first value, a concurrent write, and a read that shows the write.
+    struct Case: Sendable, CustomTestStringConvertible {
+        let create: [String]
+        let write: [String]
+        let read: [String]
+        var testDescription: String { write[0] }
+    }
+
+    private static let fields = (0..<200).flatMap {
+        ["f\($0)", String(repeating: "x", count: 999)]
+    }
+    private static let cases = [
+        Case(create: ["SET", "k", "6"], write: ["INCR", "k"], read: ["GET", "k"]),
+        Case(
+            create: ["RPUSH", "k", "6"], write: ["LPUSH", "k", "7"], read: ["LINDEX", "k", "0"]),
+        Case(
+            create: ["HSET", "k"] + fields, write: ["HSET", "k", "f7", "7"],
+            read: ["HGET", "k", "f7"]),
+    ]
+
+    private static func call(
+        _ command: [String], on client: TestRedisClient, in cluster: ThreeNodeCluster
+    ) -> String {
+        var reply = client.send(TestRedisClient.command(command))
+        for _ in 0..<1000 where reply.isEmpty {
+            _ = cluster.exchange()
+            reply += client.proceed()
+            cluster.advance(.milliseconds(1))
+        }
+        return reply
+    }
+
+    @Test("a value that FLUSHALL deletes after it was read stays deleted")
+    func concurrentFlush() {
+        let cluster = ThreeNodeCluster { _ in }
+        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[2]))
+        #expect(Self.call(["SET", "k", "6"], on: writer, in: cluster) == "+OK\r\n")
+        cluster.delayed = (from: 1, to: 0)
+        let request = Request.expire("k", .after(.seconds(100)), .all)
+        coordinator.node.handle(
+            .request(request, RequestID(session: 1, number: 1), deadline: nil), at: coordinator.now)
+        coordinator.node.endBatch()
+        _ = cluster.exchange()
+        #expect(Self.call(["FLUSHALL"], on: writer, in: cluster) == "+OK\r\n")
+        cluster.delayed = nil
+        for _ in 0..<1000 {
+            _ = cluster.exchange()
+            cluster.advance(.milliseconds(1))
+        }
+        #expect(Self.call(["GET", "k"], on: writer, in: cluster) == "$-1\r\n")
+    }
+
+    @Test("the write and the expiry both take effect", arguments: cases, [false, true])
+    func concurrentWrite(_ example: Case, evicts: Bool) {
+        let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
+        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))
+        #expect(!Self.call(example.create, on: writer, in: cluster).hasPrefix("-"))
+        // The second node replies to the read with the old version, and that reply is delayed.
+        (cluster.isolated, cluster.delayed) = ([2], (from: 1, to: 0))
+        let request = Request.expire("k", .after(.seconds(100)), .quorum)
+        coordinator.node.handle(
+            .request(request, RequestID(session: 1, number: 1), deadline: nil), at: coordinator.now)
+        coordinator.node.endBatch()
+        _ = cluster.exchange()
+        cluster.isolated = []
+        #expect(Self.call(example.write, on: writer, in: cluster).hasPrefix(":"))
+        cluster.delayed = nil
+        for _ in 0..<1000 {
+            _ = cluster.exchange()
+            cluster.advance(.milliseconds(1))
+        }
+        let receipts = coordinator.effects.compactMap { effect -> WriteReceipt? in
+            if case .reply(.written(let receipt), _) = effect { receipt } else { nil }
+        }
+        #expect(receipts.map(\.existed) == [true])
+        #expect(Self.call(example.read, on: writer, in: cluster) == "$1\r\n7\r\n")
+        #expect(Self.call(["PERSIST", "k"], on: writer, in: cluster) == ":1\r\n")
+    }
+}

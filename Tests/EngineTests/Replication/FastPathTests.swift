@@ -1,0 +1,203 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Batched reads and writes on the fast path")
+struct FastPathTests {
+    private let cluster = ThreeNodeCluster()
+    private static let keys = (0..<30).map { "key\($0)" }
+
+    @Test("a pipeline takes one request frame and one reply frame per owner")
+    func batched() {
+        let (written, writes) = cluster.call(Self.keys.map { ["SET", $0, "value of \($0)"] })
+        #expect(written == String(repeating: "+OK\r\n", count: 30))
+        #expect(writes[.writeBatch] == 2 && writes[.writeBatchReply] == 2 && writes[.write] == nil)
+        for index in 0..<3 {
+            #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: index) == "value of \($0)" })
+        }
+        let (read, reads) = cluster.call((Self.keys + ["none"]).map { ["GET", $0] })
+        let values = Self.keys.map { "$\($0.count + 9)\r\nvalue of \($0)\r\n" }
+        #expect(read == values.joined() + "$-1\r\n")
+        #expect(reads[.versionBatch] == 1 && reads[.versionBatchReply] == 1 && reads[.read] == nil)
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+    }
+
+    @Test("a non-owner keeps no state once all owners acknowledge its writes")
+    func nonOwnerWrites() {
+        let cluster = ThreeNodeCluster(owners: 2)
+        let (reply, frames) = cluster.call(Self.keys.map { ["SET", $0, "v"] })
+        #expect(reply == String(repeating: "+OK\r\n", count: 30) && frames[.writeBatch] == 2)
+        #expect(cluster.value(of: "key1", at: 0) == nil && cluster.value(of: "key1", at: 2) == "v")
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+    }
+
+    @Test("a non-owner reads values from one owner and versions from another")
+    func nonOwnerReads() {
+        let cluster = ThreeNodeCluster(owners: 2)
+        _ = cluster.call(Self.keys.map { ["SET", $0, "value of \($0)"] } + [["DEL", "key3"]])
+        let (reply, frames) = cluster.call((Self.keys + ["none"]).map { ["GET", $0] })
+        let values = Self.keys.map {
+            $0 == "key3" ? "$-1\r\n" : "$\($0.count + 9)\r\nvalue of \($0)\r\n"
+        }
+        #expect(reply == values.joined() + "$-1\r\n")
+        #expect(frames[.readBatch] == 1 && frames[.versionBatch] == 1 && frames[.read] == nil)
+        #expect(
+            frames[.readBatchReply, default: 0] > 0 && frames[.versionBatchReply, default: 0] > 0)
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+    }
+
+    @Test("a version mismatch between owners falls back to a per-key read (R2)", arguments: [1, 2])
+    func nonOwnerVersionMismatch(ahead: Int) {
+        let cluster = ThreeNodeCluster(owners: 2)
+        _ = cluster.call([["SET", "k", "old"], ["SET", "l", "same"]])
+        let key = Key("k")
+        cluster.nodes[ahead].change { node in
+            key.bytes.withUnsafeBytes { bytes in
+                let hash = node.replica.store.hash(of: bytes, partition: Partition(of: key))
+                let value = Array("newer".utf8)
+                value.withUnsafeBytes {
+                    _ = node.replica.mergeAsSoleOwner(
+                        bytes, hash, value: $0, .bytes, expiry: nil, &node.context)
+                }
+            }
+        }
+        let (reply, frames) = cluster.call([["GET", "k"], ["GET", "l"]])
+        #expect(reply == "$5\r\nnewer\r\n$4\r\nsame\r\n")
+        #expect(frames[.readBatch] == 1 && frames[.read, default: 0] > 0)
+        #expect(
+            cluster.value(of: "k", at: 3 - ahead) == "newer", "read repair updates the stale owner")
+    }
+
+    @Test("a non-owner reads large values individually")
+    func nonOwnerLargeValues() {
+        let cluster = ThreeNodeCluster(owners: 2)
+        let long = String(repeating: "x", count: 100_000)
+        _ = cluster.call([["SET", "long", long], ["SET", "short", "v"]])
+        for _ in 0..<2 {
+            let (reply, _) = cluster.call([["GET", "long"], ["GET", "short"]])
+            #expect(reply == "$100000\r\n\(long)\r\n$1\r\nv\r\n")
+        }
+        #expect(cluster.nodes[0].node.pendingWork == PendingWorkCounts())
+    }
+
+    @Test("identical queued reads share one reply")
+    func equalReads() {
+        _ = cluster.call([["SET", "k", "v"]])
+        let (reply, frames) = cluster.call(Array(repeating: ["GET", "k"], count: 50))
+        #expect(reply == String(repeating: "$1\r\nv\r\n", count: 50))
+        #expect(frames[.versionBatch] == 1 && frames[.read] == 1)
+    }
+
+    @Test("commands on one key keep their order (W2)")
+    func order() {
+        let (reply, frames) = cluster.call([
+            ["SET", "k", "1"], ["GET", "k"], ["SET", "k", "2"], ["SET", "k", "3"], ["GET", "k"],
+            ["GET", "other"],
+        ])
+        #expect(reply == "+OK\r\n$1\r\n1\r\n+OK\r\n+OK\r\n$1\r\n3\r\n$-1\r\n")
+        #expect(frames[.writeBatch] == 6, "each write starts after the previous one completes")
+    }
+
+    @Test("an unresponsive owner does not delay replies and gets the writes later (W1, H1)")
+    func unresponsiveOwner() {
+        cluster.isolated = [2]
+        let (reply, _) = cluster.call(Self.keys.map { ["SET", $0, "new"] })
+        #expect(reply == String(repeating: "+OK\r\n", count: 30))
+        #expect(cluster.value(of: "key7", at: 2) == nil)
+        #expect(cluster.nodes[0].node.pendingWork.writes == 30)
+        cluster.isolated = []
+        cluster.advance(.milliseconds(600))
+        let frames = cluster.exchange()
+        #expect(frames[.write] == 30, "each write is resent in its own frame")
+        #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: 2) == "new" })
+        #expect(cluster.nodes[0].node.pendingWork.writes == 0)
+    }
+
+    @Test("writes in flight become hints when the connection breaks (H1)")
+    func brokenLink() {
+        cluster.isolated = [2]
+        _ = cluster.call(Self.keys.map { ["SET", $0, "new"] })
+        cluster.nodes[0].node.handle(.linkDown(NodeID(high: 3, low: 1)), at: cluster.nodes[0].now)
+        #expect(cluster.nodes[0].node.pendingWork.hints == 30)
+        #expect(cluster.nodes[0].node.pendingWork.writes == 0)
+    }
+
+    @Test("a write is not acknowledged without a quorum (W1)")
+    func noQuorum() {
+        cluster.isolated = [1, 2]
+        #expect(cluster.call([["SET", "k", "v"], ["GET", "k"]]).reply == "")
+        #expect(cluster.value(of: "k", at: 0) == nil, "the coordinator applies the write last (W2)")
+        cluster.advance(.seconds(6))
+        let reply = cluster.client.proceed()
+        #expect(reply.hasPrefix("-NOREPLICAS QUORUM needs 2 of 3 replicas, 0 replied"), "\(reply)")
+    }
+
+    @Test("a read returns a newer value that the coordinator missed (R2)")
+    func behind() {
+        _ = cluster.call([["SET", "k", "old"]])
+        cluster.isolated = [0]
+        let other = TestRedisClient(cluster.nodes[1])
+        #expect(other.call("SET", "k", "newer") == "")
+        _ = cluster.exchange()
+        #expect(other.proceed() == "+OK\r\n")
+        cluster.isolated = []
+        #expect(cluster.value(of: "k", at: 0) == "old")
+        #expect(cluster.call([["GET", "k"]]).reply == "$5\r\nnewer\r\n")
+    }
+
+    @Test("a superseded write is retried with a higher version (W2)")
+    func supersededWrite() {
+        // A clock up to 500 ms ahead is tolerated.
+        let other = cluster.nodes[1]
+        other.setWall(other.now.wall + .milliseconds(400))
+        let client = TestRedisClient(other)
+        cluster.isolated = [0]
+        _ = client.call("SET", "k", "from the future")
+        _ = cluster.exchange()
+        #expect(client.proceed() == "+OK\r\n")
+        cluster.isolated = []
+        let (reply, _) = cluster.call([["SET", "k", "present"], ["SET", "l", "v"]])
+        #expect(reply == "+OK\r\n+OK\r\n")
+        for index in 0..<3 { #expect(cluster.value(of: "k", at: index) == "present") }
+    }
+
+    @Test(
+        "version reads go to the next owner, or with eviction to the preferred one (R1, E1)",
+        arguments: [(false, [2, 3, 1]), (true, [2, 3, 2])] as [(Bool, [UInt64])])
+    func versionReadTarget(evicts: Bool, expected: [UInt64]) {
+        let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
+        let targets = cluster.nodes.flatMap { test in
+            _ = TestRedisClient(test).send(
+                Self.keys.flatMap { TestRedisClient.command(["GET", $0]) })
+            return test.node.peers.all.filter { !$0.outbox.isEmpty }.map(\.id.high)
+        }
+        #expect(targets == expected)
+    }
+
+    @Test(
+        "SET with a TTL uses the fast path and sets the expiry",
+        arguments: ["SET k v EX 90", "set k v px 90000", "SETEX k 90 v"])
+    func ttl(command: String) {
+        _ = cluster.client.send(
+            TestRedisClient.command(command.split(separator: " ").map(String.init)))
+        _ = cluster.exchange()
+        let fastPathReplies = cluster.nodes[0].node.context.replies.fastPath.replies.count
+        #expect(fastPathReplies == 1 && cluster.client.proceed() == "+OK\r\n")
+        #expect(cluster.call([["PTTL", "k"], ["GET", "k"]]).reply == ":90000\r\n$1\r\nv\r\n")
+    }
+
+    @Test(
+        "an invalid TTL is rejected and nothing is written",
+        arguments: ["0", "-1", "", "1.5", "9223372036854775807"])
+    func invalidTTL(seconds: String) {
+        for command in [["SET", "k", "v", "EX", seconds], ["SETEX", "k", seconds, "v"]] {
+            #expect(cluster.call([command]).reply.hasPrefix("-ERR"))
+        }
+        #expect(cluster.value(of: "k", at: 1) == nil)
+    }
+}

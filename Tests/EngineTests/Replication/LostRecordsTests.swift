@@ -1,0 +1,193 @@
+import GrepvineDistCore
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Restarts from a log that may lack records (D2)")
+struct LostRecordsTests {
+    /// A log that accepts every segment and stores nothing.
+    private struct NullLog: WriteAheadLogStorage {
+        var isOutOfSpace: Bool { false }
+        func begin(_ serial: UInt64, _ segment: MemorySegment) -> Bool { true }
+        func spill(_ serial: UInt64, _ segment: MemorySegment) -> Bool { false }
+        func patch(_ serial: UInt64, _ offset: Int, with bytes: [UInt8]) -> Bool { false }
+    }
+
+    private static let key = Key("list")
+
+    private static func version(_ clock: UInt64) -> Version {
+        Version(
+            clock: HybridTimestamp(rawValue: HybridTimestamp(TestNode.start).rawValue + clock),
+            origin: 1)
+    }
+
+    private static func chunkKey(_ name: String) -> Key {
+        InternalKey.chunk(Array(name.utf8), of: key)
+    }
+
+    /// Version 1 of a list has the chunk `a`. Version 2 replaces it with `b`.
+    private static let history = [
+        Record(key: chunkKey("a"), version: version(1), contentType: .chunk, value: [97]),
+        Record(
+            key: key, version: version(1), contentType: .chunkedList,
+            value: Array("\t\n\ta\t1\n".utf8)),
+        Record(key: chunkKey("b"), version: version(2), contentType: .chunk, value: [98]),
+        Record(
+            key: key, version: version(2), contentType: .chunkedList,
+            value: Array("\t\n\tb\t1\n".utf8)),
+        Record(chunkKey("a"), nil, version(3)),
+    ]
+
+    private static let members = (1...2 as ClosedRange<UInt64>).map { number in
+        Member(
+            id: NodeID(high: number, low: 2), name: "n\(number)",
+            address: Address(host: "h\(number)", port: 1), bootEpoch: 1)
+    }
+
+    /// Returns a log of the history without the `lost` records, after a power failure.
+    ///
+    /// - Parameter isMissed: Whether the node never received those records.
+    private static func log(lost: [Int], isMissed: Bool = false) throws -> PersistedLogContents {
+        let segment = try #require(MemorySegment(bytes: 4096))
+        var store = RecordStore(configuration: StoreConfiguration(seed: 1))
+        store.persist(with: NullLog())
+        let start = MetadataRecord.logEnd(store.logEnd)
+        for (index, record) in history.enumerated() where !isMissed || !lost.contains(index) {
+            _ = store.merge(batch: [record])
+            store.drainUnpersisted { _, offset, bytes in
+                guard !lost.contains(index) else { return }
+                UnsafeMutableRawBufferPointer(rebasing: segment.buffer[offset...])
+                    .copyMemory(from: bytes)
+            }
+        }
+        return PersistedLogContents(
+            segments: [PersistedSegment(serial: 1, segment: segment)],
+            checkpoint: Checkpoint(owner: members[0].id, metadataRecords: [start.encoded]),
+            isIntact: false, mayLackUnsyncedRecords: true)
+    }
+
+    private static func node(_ log: PersistedLogContents, owners: Int, recovers: Bool = false)
+        -> Node
+    {
+        var configuration = NodeConfiguration()
+        configuration.startsInRecovery = recovers
+        let topology = Topology.initial(
+            cluster: configuration.cluster, clusterID: NodeID(high: 9, low: 9),
+            members: Array(members.prefix(owners)), replicas: 3)
+        var state = PersistedNodeState(id: members[0].id, bootEpoch: 2, topology: topology)
+        (state.votes, state.isTopologyVerified) = (RegisterVotes(), true)
+        return Node(
+            configuration: configuration, state: state, seed: 1,
+            now: MonotonicAndWallTime(instant: .start + .seconds(1), wall: TestNode.start),
+            segmentLog: NullLog(), persisted: log)
+    }
+
+    /// The version of the list and the names of the stored chunks, such as `1ab`.
+    private static func list(_ node: borrowing Node) -> String {
+        let found = node.store.find(key)?.version
+        let number = [1, 2].first { version($0) == found } ?? 0
+        return "\(number)"
+            + String(decoding: node.store.chunkNames(of: key).joined().sorted(), as: UTF8.self)
+    }
+
+    @Test(
+        "a single node finds the last version of a collection before the first lost record",
+        arguments: [([], "2b"), ([2], "1a"), ([3], "1ab"), ([4], "2ab"), ([0], "0")]
+            as [([Int], String)])
+    func singleNode(lost: [Int], expected: String) throws {
+        let found = Self.list(Self.node(try Self.log(lost: lost), owners: 1))
+        #expect(found == expected)
+    }
+
+    @Test(
+        "a replica offers its peers the last version that it has complete, and all chunks",
+        arguments: [([], "2ab"), ([2], "1a"), ([3], "1ab"), ([0, 2], "0")] as [([Int], String)])
+    func replica(missed: [Int], expected: String) throws {
+        let found = Self.list(Self.node(try Self.log(lost: missed, isMissed: true), owners: 2))
+        #expect(found == expected)
+    }
+
+    @Test(
+        "a withheld root returns if recovery finds its chunks, also after another restart",
+        arguments: [false, true], [false, true])
+    func withheldRoot(isChunkFound: Bool, restartsAgain: Bool) throws {
+        var log = try Self.log(lost: [2], isMissed: true)
+        var node = Self.node(log, owners: 2)
+        if restartsAgain {
+            log = try Self.log(lost: [2], isMissed: true)
+            (log.checkpoint, log.mayLackUnsyncedRecords) = (node.makeCheckpoint().checkpoint, false)
+            node = Self.node(log, owners: 2)
+        }
+        if isChunkFound { _ = node.replica.mergeAsSoleOwner(batch: [Self.history[2]], [], .repair) }
+        Self.finishRecovery(&node)
+        let recovered = Self.list(node)
+        #expect(recovered == (isChunkFound ? "2ab" : "1a"))
+    }
+
+    private static func finishRecovery(_ node: inout Node) {
+        node.withReplica { replica, context in
+            let partition = Partition(of: key)
+            replica.partitions.recordCopy(partition, from: members[1].id, peerIsInSync: false)
+            replica.settleWithheldRecords(in: partition, &context)
+        }
+    }
+
+    @Test(
+        "a peer's root whose chunk is on no owner is superseded, unless the chunk may be evicted",
+        arguments: [false, true])
+    func receivedRoot(hasEvicted: Bool) throws {
+        var log = try Self.log(lost: [2, 3, 4])
+        if hasEvicted { log.checkpoint?.metadataRecords.append(MetadataRecord.evictions.encoded) }
+        var node = Self.node(log, owners: 2)
+        let page = Self.history[3].encoded() + Self.history[4].encoded()
+        node.withReplica { replica, context in
+            // The records were written ten seconds before the restart.
+            context.now = MonotonicAndWallTime(
+                instant: context.now.instant, wall: TestNode.start + .seconds(10))
+            context.time.members = 1
+            context.time.evaluate(at: context.now.instant)
+            let horizons = HorizonList(Partition(of: Self.key), .none)
+            page.withUnsafeBytes {
+                _ = replica.mergeCopies($0, from: horizons, accepts: { _ in true }, &context)
+            }
+        }
+        let recovering = Self.list(node)
+        #expect(recovering == "1a")
+        Self.finishRecovery(&node)
+        let root = node.store.find(Self.key)?.record
+        let chunk = node.store.find(Self.chunkKey("a"))?.record
+        #expect(root?.value == Self.history[hasEvicted ? 3 : 1].value)
+        #expect(root?.version.clock == Self.version(2).clock)
+        #expect(chunk?.kind == (hasEvicted ? .tombstone : .value))
+    }
+
+    @Test("a page says that roots are withheld until the other owners' chunks have been copied")
+    func pageWithoutRoots() throws {
+        var node = Self.node(try Self.log(lost: [2], isMissed: true), owners: 2)
+        let pull = RecoveryPullMessage(
+            partition: Partition(of: Self.key), cursor: 0, digest: .empty, horizon: .none)
+        for expected in [true, false] {
+            let page = node.withReplica { $0.handlePull(pull, epoch: $1.epoch, &$1) }
+            let reply = page?.withUnsafeBytes { RecoveryPullReplyMessage.decode($0)?.message }
+            #expect(reply?.withholdsRoots == expected)
+            node.replica.withheld.recordCopy(of: pull.partition, from: Self.members[1].id)
+        }
+    }
+
+    @Test(
+        "with --recover, a node with an intact log has no vote unless it is the only member",
+        arguments: [(2, true, false), (2, false, true), (1, true, true)])
+    func oldCopy(owners: Int, recovers: Bool, votes: Bool) throws {
+        var log = try Self.log(lost: [])
+        (log.isIntact, log.mayLackUnsyncedRecords) = (true, false)
+        var node = Self.node(log, owners: owners, recovers: recovers)
+        let (recovering, hasVotes) = (node.replica.recoveringCount, node.context.votes != nil)
+        #expect(recovering == (votes ? 0 : Partition.count) && hasVotes == votes)
+        // A restart without the flag must go on recovering.
+        let isComplete = node.makeCheckpoint().checkpoint.isComplete
+        #expect(isComplete == votes)
+    }
+}

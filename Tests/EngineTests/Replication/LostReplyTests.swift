@@ -1,0 +1,89 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Reads with lost or duplicated replies")
+struct LostReplyTests {
+    private static let other = NodeID(high: 2, low: 2)
+    private let test: TestNode
+
+    /// Sets up two connected nodes that own every partition.
+    init() {
+        test = TestNode {
+            $0.replicas = 2
+            $0.limits.allowsFastPath = false
+        }
+        let members = [test.node.id, Self.other].map { id in
+            Member(
+                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                respPort: 0, httpPort: 0, bootEpoch: 7, zone: "", host: "", weight: 100,
+                state: .active)
+        }
+        test.node.context.topology = Topology(
+            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 2,
+            members: members, ownerTable: (0..<Partition.count).flatMap { _ in [0, 1] })
+        test.node.context.isSoleOwner = false
+        test.node.context.updatePeers()
+        test.node.handle(.linkUp(Self.other), at: test.now)
+        _ = sentReads()
+    }
+
+    /// Returns the request ID and `wantsValue` flag of each read sent to the peer since the last
+    /// call.
+    private func sentReads() -> [(number: UInt64, wantsValue: Bool)] {
+        var found: [(UInt64, Bool)] = []
+        for peer in test.node.peers.all {
+            peer.outbox.drain { bytes in
+                var rest = bytes
+                while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
+                    if header.kind == FrameKind.read.rawValue,
+                        let message = ReadMessage.decode(body)
+                    {
+                        found.append((header.requestID, message.wantsValue))
+                    }
+                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+                }
+            }
+        }
+        return found
+    }
+
+    private func answer(_ number: UInt64, _ answer: ReplicaReadReply) {
+        let header = FrameHeader(
+            kind: FrameKind.readReply.rawValue, requestID: number, epoch: 1)
+        ReadReplyMessage(answer).encoded().withUnsafeBytes {
+            test.node.handle(.frame(header, body: $0, from: Self.other), at: test.now)
+        }
+    }
+
+    @Test("a duplicate version reply does not cancel the request for the value (R1)")
+    func repeatedVersion() throws {
+        let record = Record(
+            key: "k", version: Version(clock: HybridTimestamp(TestNode.start), origin: 5),
+            kind: .value, expiry: nil, contentType: .bytes, value: [7])
+        let version = ReplicaReadReply(record, at: TestNode.start, withValue: false)
+        let id = RequestID(session: 1, number: 2)
+        test.node.handle(.request(.get("k", .quorum), id, deadline: nil), at: test.now)
+        let first = try #require(sentReads().first)
+        #expect(!first.wantsValue)
+        answer(first.number, version)
+        #expect(sentReads().map(\.wantsValue) == [true])
+        // The network duplicates the version reply and loses the value reply.
+        answer(first.number, version)
+        test.advance(.milliseconds(600))
+        let again = try #require(sentReads().first)
+        #expect(again.wantsValue)
+        test.node.effects = []
+        answer(again.number, ReplicaReadReply(record, at: TestNode.start))
+        let found = test.effects.contains {
+            guard case .reply(.entry(let entry?), id) = $0 else { return false }
+            return entry.value == [7]
+        }
+        // Read repair runs before the reply; it is local here and completes immediately.
+        #expect(found)
+    }
+}

@@ -1,0 +1,247 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineQueries
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("A coordinator that does not own the key")
+struct NonOwnerCoordinatorTests {
+    private struct Frame {
+        let peer: NodeID
+        let header: FrameHeader
+        let body: [UInt8]
+    }
+
+    private static let epoch: UInt64 = 5
+    private static let owners = [2, 3, 4].map { NodeID(high: $0, low: $0) }
+    private static let old = Version(
+        clock: HybridTimestamp(TestNode.start + .seconds(-1)), origin: 5)
+
+    private let test: TestNode
+
+    /// Stores `k` on a single node, then moves all partitions to three connected peers.
+    init() {
+        test = TestNode { $0.limits.allowsFastPath = false }
+        _ = TestRedisClient(test).call("SET", "k", "mine")
+        test.node.context.topology = Self.topology(Self.epoch)
+        test.node.context.isSoleOwner = false
+        test.node.context.updatePeers()
+        for owner in Self.owners { test.node.handle(.linkUp(owner), at: test.now) }
+        _ = sent(.write)
+    }
+
+    private static func topology(_ epoch: UInt64, order: [UInt16] = [1, 2, 3]) -> Topology? {
+        let members = ([NodeID(high: 1, low: 1)] + owners).map { id in
+            Member(
+                id: id, name: "n\(id.high)", address: Address(host: "h\(id.high)", port: 1),
+                bootEpoch: 7)
+        }
+        return Topology(
+            cluster: "grepvine", clusterID: NodeID(high: 9, low: 9), epoch: epoch, replicas: 3,
+            members: members, ownerTable: (0..<Partition.count).flatMap { _ in order })
+    }
+
+    /// Returns the frames of `kind` sent since the last call and discards all others.
+    private func sent(_ kind: PeerMessageKind) -> [Frame] {
+        var found: [Frame] = []
+        for peer in test.node.peers.all {
+            peer.outbox.drain { bytes in
+                var rest = bytes
+                while case .frame(let header, let body, let length) = FrameDecoder().decode(rest) {
+                    if header.kind == kind.rawValue {
+                        found.append(Frame(peer: peer.id, header: header, body: Array(body)))
+                    }
+                    rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+                }
+            }
+        }
+        return found
+    }
+
+    private func receive(
+        _ kind: PeerMessageKind, _ number: UInt64, _ body: [UInt8], from peer: NodeID
+    ) {
+        let header = FrameHeader(kind: kind.rawValue, requestID: number, epoch: Self.epoch)
+        body.withUnsafeBytes {
+            test.node.handle(.frame(header, body: $0, from: peer), at: test.now)
+        }
+    }
+
+    /// Replies to a read as an owner on which each key's value is the key itself.
+    private func answer(_ read: Frame) throws {
+        let asked = read.body.withUnsafeBytes { bytes in
+            ReadMessage.decode(bytes).map { (key: Array($0.key), wantsValue: $0.wantsValue) }
+        }
+        let (key, wantsValue) = try #require(asked)
+        let record = Record(key: Key(key), version: Self.old, value: key)
+        let answer = ReplicaReadReply(record, at: TestNode.start, withValue: wantsValue)
+        receive(
+            .readReply, read.header.requestID, ReadReplyMessage(answer).encoded(),
+            from: read.peer)
+    }
+
+    private func receipt(of id: RequestID) -> WriteReceipt? {
+        for case .reply(.written(let receipt), id) in test.node.effects { return receipt }
+        return nil
+    }
+
+    @Test(
+        "a write sends the same record to all three owners and needs two acks (W1, H1)",
+        arguments: [false, true])
+    func write(isDelete: Bool) throws {
+        let id = RequestID(session: 1, number: 2)
+        let request: Request =
+            isDelete ? .delete("k", .quorum) : .set("k", value: [1], .bytes, .never, .quorum)
+        test.node.handle(.request(request, id, deadline: nil), at: test.now)
+        // A delete first reads the key to see whether it exists.
+        if isDelete { for read in sent(.read) { try answer(read) } }
+        let writes = sent(.write)
+        try #require(writes.map(\.peer) == Self.owners)
+        #expect(Set(writes.map(\.body)).count == 1)
+        let ack = WriteReplyMessage(.accepted).encoded()
+        receive(.writeReply, writes[0].header.requestID, ack, from: writes[0].peer)
+        #expect(receipt(of: id) == nil)
+        receive(.writeReply, writes[1].header.requestID, ack, from: writes[1].peer)
+        let written = try #require(receipt(of: id))
+        #expect(written.acks == 2 && written.owners == 3)
+        #expect(written.version > Self.old)
+        // The third owner never replies, so the coordinator stores a hint for it.
+        test.advance(.seconds(6))
+        #expect(test.node.pendingWork.hints == 1)
+    }
+
+    /// Delivers the topology of the next epoch, in which every preference list has changed.
+    private func receiveNextTopology() throws {
+        let topology = try #require(Self.topology(Self.epoch + 1, order: [3, 2, 1]))
+        receive(.topology, 1, Response.topology(topology).encoded(), from: Self.owners[0])
+    }
+
+    @Test("a write that the owners reject for its epoch is sent again in the next one (M1)")
+    func reroutedWrite() throws {
+        let id = RequestID(session: 1, number: 2)
+        let request = Request.set("k", value: [1], .bytes, .never, .quorum)
+        test.node.handle(.request(request, id, deadline: nil), at: test.now)
+        let first = sent(.write)
+        try #require(first.count == 3)
+        let ack = WriteReplyMessage(.accepted).encoded()
+        let rejection = WriteReplyMessage(.notOwner(epoch: Self.epoch + 1)).encoded()
+        for (write, reply) in zip(first, [ack, rejection, rejection]) {
+            receive(.writeReply, write.header.requestID, reply, from: write.peer)
+        }
+        #expect(!test.effects.contains { if case .reply(_, id) = $0 { true } else { false } })
+        try receiveNextTopology()
+        let second = sent(.write)
+        try #require(second.map(\.body) == first.map(\.body))
+        #expect(second.allSatisfy { $0.header.epoch == Self.epoch + 1 })
+        for write in [first[0], second[1]] {
+            receive(.writeReply, write.header.requestID, ack, from: write.peer)
+        }
+        #expect(receipt(of: id) == nil, "an ack from the old epoch does not count")
+        receive(.writeReply, second[2].header.requestID, ack, from: second[2].peer)
+        #expect(receipt(of: id)?.acks == 2)
+    }
+
+    @Test("a read that the owners reject for its epoch starts again in the next one (M1)")
+    func reroutedRead() throws {
+        let client = TestRedisClient(test)
+        let command = TestRedisClient.command(["MGET", "a", "b"])
+        #expect(client.send(command) == "")
+        for read in sent(.read) {
+            receive(
+                .readReply, read.header.requestID, ReadReplyMessage(nil).encoded(), from: read.peer)
+        }
+        #expect(client.proceed() + client.proceed() == "")
+        try receiveNextTopology()
+        let reads = sent(.read)
+        #expect(reads.map(\.header.epoch) == Array(repeating: Self.epoch + 1, count: 4))
+        for read in reads { try answer(read) }
+        #expect(client.proceed() == "*2\r\n$1\r\na\r\n$1\r\nb\r\n")
+    }
+
+    @Test("a former owner rejects reads and writes and reports its epoch (P4)")
+    func formerOwner() throws {
+        #expect(test.node.store.statistics.liveKeys == 1)
+        let peer = Self.owners[0]
+        let key: Key = "k"
+        receive(.read, 8, ReadMessage.encoded(wantsValue: true, key: key.bytes), from: peer)
+        let answer = try #require(sent(.readReply).first)
+        #expect(answer.body == ReadReplyMessage(nil).encoded())
+        #expect(answer.header.epoch == Self.epoch)
+        let record = Record(key: key, version: Self.old, value: [1])
+        receive(.write, 9, WriteMessage().encoded(with: record.encoded()), from: peer)
+        let refused = try #require(sent(.writeReply).first)
+        #expect(refused.body == WriteReplyMessage(.notOwner(epoch: Self.epoch)).encoded())
+        // The node reads from an owner for its own clients, even at level ONE.
+        let client = TestRedisClient(test)
+        #expect(client.call("CONSISTENCY", "ONE") == "+OK\r\n")
+        #expect(client.call("GET", "k") == "")
+        #expect(sent(.read).count == 1)
+    }
+
+    @Test("a topology is replaced only by one with a higher epoch (P4)")
+    func topologies() throws {
+        for epoch in [4, 6, 5] as [UInt64] {
+            let topology = try #require(Self.topology(epoch))
+            let body = Response.topology(topology).encoded()
+            receive(.topology, epoch, body, from: Self.owners[0])
+        }
+        #expect(test.topology?.epoch == 6)
+    }
+
+    @Test(
+        "DBSIZE retries on another owner after a disconnect or a timeout", arguments: [false, true])
+    func count(isSilent: Bool) throws {
+        let client = TestRedisClient(test)
+        #expect(client.call("DBSIZE") == "")
+        let first = try #require(sent(.keys).first)
+        if isSilent {
+            test.advance(.milliseconds(600))
+        } else {
+            test.node.handle(.linkDown(first.peer), at: test.now)
+        }
+        let second = try #require(sent(.keys).first)
+        #expect(second.peer != first.peer)
+        receive(
+            .keysReply, second.header.requestID, KeyspaceQueryResult(count: 7).encoded(),
+            from: second.peer)
+        #expect(client.proceed() == ":7\r\n")
+    }
+
+    @Test("DBSIZE fails instead of undercounting when no owner replies")
+    func noOwnerReachable() throws {
+        let client = TestRedisClient(test)
+        for owner in Self.owners { test.node.handle(.linkDown(owner), at: test.now) }
+        #expect(client.call("DBSIZE").hasPrefix("-"))
+        for owner in Self.owners { test.node.handle(.linkUp(owner), at: test.now) }
+        #expect(client.call("DBSIZE") == "")
+        test.advance(.seconds(7))
+        #expect(client.proceed().hasPrefix("-"), "no owner replied before the deadline")
+        #expect(test.node.pendingWork.keyspaceQueries == 0)
+    }
+
+    @Test("a long pipeline on one key does not leave a batch open")
+    func pipeline() throws {
+        let client = TestRedisClient(test)
+        let commands = Array(repeating: TestRedisClient.command(["INCR", "k"]), count: 1100)
+        #expect(client.send(commands.flatMap(\.self)) == "")
+        let waits = test.node.isBatching
+        #expect(!waits)
+        #expect(client.unread > 0, "the number of pending commands is limited")
+    }
+
+    @Test("MGET reads all keys concurrently and replies in key order")
+    func batch() throws {
+        let keys = (0..<50).map { "key \($0)" }
+        let client = TestRedisClient(test)
+        #expect(client.send(TestRedisClient.command(["MGET"] + keys)) == "")
+        let reads = sent(.read)
+        #expect(reads.count == 2 * keys.count, "two owners are a quorum")
+        for read in reads.reversed() { try answer(read) }
+        // An array of bulk strings has the same encoding as a command.
+        #expect(client.proceed() == String(decoding: TestRedisClient.command(keys), as: UTF8.self))
+    }
+}

@@ -1,0 +1,112 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Per-key ordering of a connection's requests")
+struct PerKeySequencerTests {
+    private static let written = Version(clock: HybridTimestamp(rawValue: 7), origin: 1)
+
+    private static func admit(
+        _ sequencer: inout PerKeySequencer, _ request: Request, _ number: UInt64,
+        session: UInt64 = 1
+    ) -> Bool {
+        guard let key = request.orderedKey else { return false }
+        return sequencer.admit(
+            PerKeySequencer.queueID(of: session, key), request,
+            RequestID(session: session, number: number), deadline: .distantFuture)
+    }
+
+    @Test("requests for one key run in sequence and do not block other keys or sessions")
+    func oneAfterTheOther() {
+        var sequencer = PerKeySequencer()
+        #expect(Self.admit(&sequencer, .delete("k", nil), 1))
+        #expect(!Self.admit(&sequencer, .set("k", value: [1, 2], .bytes, .never, nil), 2))
+        #expect(!Self.admit(&sequencer, .get("k", nil), 3))
+        #expect(Self.admit(&sequencer, .get("other", nil), 4))
+        #expect(Self.admit(&sequencer, .get("k", nil), 5, session: 2))
+        #expect(sequencer.bytes == 2)
+        #expect(sequencer.takeReady() == nil)
+        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        sequencer.complete(queueID, wrote: Self.written)
+        #expect(sequencer.takeReady()?.waiting.id.number == 2)
+        #expect(sequencer.bytes == 0)
+        sequencer.complete(queueID, wrote: Self.written)
+        let last = sequencer.takeReady()
+        #expect(last?.waiting.id.number == 3)
+        #expect(last?.after.clock.rawValue == 7, "the read must see the preceding write")
+        sequencer.complete(queueID, wrote: .zero)
+        #expect(sequencer.takeReady() == nil)
+        #expect(Self.admit(&sequencer, .get("k", nil), 6), "the queue is empty")
+    }
+
+    @Test("identical queued reads share one reply, up to the next write")
+    func equalReads() {
+        var sequencer = PerKeySequencer()
+        _ = Self.admit(&sequencer, .delete("k", nil), 1)
+        for number: UInt64 in 2...4 { _ = Self.admit(&sequencer, .get("k", nil), number) }
+        _ = Self.admit(&sequencer, .delete("k", nil), 5)
+        _ = Self.admit(&sequencer, .get("k", nil), 6)
+        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        sequencer.complete(queueID, wrote: Self.written)
+        #expect(sequencer.takeReady()?.waiting.id.number == 2)
+        #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).map(\.number) == [3, 4])
+    }
+
+    @Test("queued atomic commands are batched, up to the next non-batchable request")
+    func atomicCommands() {
+        var sequencer = PerKeySequencer()
+        let count = { (number: UInt64) in (Request.atomic("k", AtomicCommand("incr")), number) }
+        for (request, number) in (1...300).map(count) {
+            _ = Self.admit(&sequencer, request, number)
+        }
+        _ = Self.admit(&sequencer, .get("k", nil), 301)
+        _ = Self.admit(&sequencer, .atomic("k", AtomicCommand("incr")), 302)
+        let queueID = PerKeySequencer.queueID(of: 1, "k")
+        #expect(sequencer.takeBatchableCommands(queueID).map(\.id.number) == Array(2...256))
+        #expect(sequencer.takeBatchableCommands(queueID).map(\.id.number) == Array(257...300))
+        #expect(sequencer.takeBatchableCommands(queueID).isEmpty)
+        #expect(sequencer.takeIdentical(queueID, to: .get("k", nil)).count == 1)
+        #expect(sequencer.takeBatchableCommands(queueID).map(\.id.number) == [302])
+        #expect(sequencer.bytes == 0)
+    }
+
+    @Test("100,000 requests that fail immediately do not overflow the stack")
+    func manyFailures() {
+        let test = TestNode { $0.expectedNodes = 3 }
+        for number in 0..<100_000 as Range<UInt64> {
+            let id = RequestID(session: 1, number: number)
+            test.node.handle(.request(.get("k", nil), id, deadline: nil), at: test.now)
+        }
+        #expect(test.effects.count >= 100_000)
+    }
+}
+
+@Suite("Queue ID set")
+struct QueueIDSetTests {
+    @Test("QueueIDSet behaves like Set under hash collisions and mass removal")
+    func behavesAsSet() {
+        var random = SeededGenerator(seed: 5)
+        var queueIDs = QueueIDSet()
+        var known: Set<UInt64> = []
+        for round in 0..<20_000 {
+            // Use few slots at first, then enough IDs to force growth.
+            let queueID =
+                UInt64.random(in: 0..<(round < 10_000 ? 40 : 3000), using: &random) << 1 | 1
+            let name = queueID | UInt64(round % 3) << 40
+            if Bool.random(using: &random) || round > 18_000 {
+                queueIDs.remove(name)
+                known.remove(name)
+            } else {
+                queueIDs.insert(name)
+                known.insert(name)
+            }
+            #expect(queueIDs.contains(name) == known.contains(name))
+            if round % 500 == 0 { queueIDs.releaseSpareCapacity() }
+        }
+        #expect(queueIDs.count == known.count)
+        #expect(known.allSatisfy { queueIDs.contains($0) })
+    }
+}

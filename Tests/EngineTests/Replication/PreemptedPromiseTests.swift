@@ -1,0 +1,70 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Read repair below a preempted promise")
+struct PreemptedPromiseTests {
+    private let key = Key("k")
+    private let cluster = ThreeNodeCluster()
+
+    private func record(_ value: String) -> Record {
+        cluster.advance(.milliseconds(2))
+        let ballot = cluster.nodes[2].node.withReplica { _, context in
+            context.clock.nextBallot(at: context.now.wall)
+        }
+        return Record(key: key, version: ballot, value: Array(value.utf8))
+    }
+
+    private func accept(_ record: Record, at index: Int) -> WriteCoordinator.Reply {
+        cluster.nodes[index].node.withReplica { replica, context in
+            replica.merge(record.encoded(), expected: nil, ballot: record.version, &context)
+        }
+    }
+
+    private func promise(_ ballot: Version, at index: Int) -> Bool {
+        cluster.nodes[index].node.withReplica { replica, context in
+            key.bytes.withUnsafeBytes {
+                replica.handlePrepare(
+                    PaxosPrepareMessage(ballot), on: $0, Partition(of: key), &context)
+            }
+        }
+    }
+
+    /// Whether the reply contains the value within two seconds.
+    private func returns(_ value: String, _ commands: [[String]]) -> Bool {
+        var reply = cluster.call(commands).reply
+        for _ in 0..<400 where !reply.contains(value) {
+            cluster.advance(.milliseconds(5))
+            reply += cluster.call([]).reply
+        }
+        return reply.contains(value)
+    }
+
+    @Test(
+        "a value that a command has returned survives a proposer that has not read it (C2)",
+        arguments: [
+            [["MULTI"], ["GET", "k"], ["GET", "other"], ["EXEC"]],
+            [["SET", "k", "unused", "IFEQ", "old", "GET"]],
+        ])
+    func returnedValueStays(_ commands: [[String]]) {
+        _ = cluster.call([["SET", "k", "old"]])
+        cluster.isolated = [2]
+        let (unacknowledged, late) = (record("unacknowledged"), record("late"))
+        #expect(accept(unacknowledged, at: 0) == .accepted)
+        #expect(promise(late.version, at: 1) && promise(late.version, at: 2))
+        cluster.advance(.milliseconds(2))
+        #expect(returns("unacknowledged", commands))
+
+        #expect(accept(late, at: 0) != .accepted)
+        cluster.run(for: .seconds(3))
+        #expect(returns("unacknowledged", [["GET", "k"]]))
+        if case .superseded = accept(unacknowledged, at: 1) {
+            Issue.record("the first proposer may apply its command again (W2)")
+        }
+    }
+}

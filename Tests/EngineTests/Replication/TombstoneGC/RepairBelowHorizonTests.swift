@@ -1,0 +1,55 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Read repair below the purge horizon")
+struct RepairBelowHorizonTests {
+    private let key = Key("k")
+
+    /// Only the second node has the new value, which is below every horizon. The third is down.
+    private func divergedCluster() -> ThreeNodeCluster {
+        let cluster = ThreeNodeCluster()
+        _ = cluster.call([["SET", "k", "old"]])
+        cluster.isolated = [2]
+        let version = cluster.nodes[1].node.withReplica { replica, context in
+            let version = context.clock.next(at: context.now.wall)
+            let record = Record(key: key, version: version, value: Array("new".utf8))
+            _ = replica.merge(record.encoded(), expected: nil, &context)
+            return version
+        }
+        for test in cluster.nodes {
+            test.node.replica.raiseHorizon(of: Partition(of: key), to: version.clock)
+        }
+        cluster.advance(.milliseconds(10))
+        return cluster
+    }
+
+    @Test("a read does not return a value that no majority stores (R2)")
+    func readFails() {
+        let cluster = divergedCluster()
+        cluster.isolated = []
+        #expect(cluster.call([["GET", "k"]]).reply.hasPrefix("-NOREPLICAS"))
+    }
+
+    @Test("an abandoned promise ends, and its replica receives the value (C2)")
+    func promiseEnds() {
+        let cluster = divergedCluster()
+        let promised = cluster.nodes[0].node.withReplica { replica, context in
+            let prepare = PaxosPrepareMessage(context.clock.nextBallot(at: context.now.wall))
+            return key.bytes.withUnsafeBytes { bytes in
+                let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
+                return replica.promise(prepare, on: bytes, hash, &context)
+            }
+        }
+        #expect(promised != nil)
+        cluster.run(for: .seconds(4))
+        let hasEnded = cluster.nodes[0].node.replica.promises.isEmpty
+        #expect(hasEnded)
+        #expect(cluster.value(of: "k", at: 0) == "new")
+    }
+}

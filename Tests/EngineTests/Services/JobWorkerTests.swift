@@ -1,0 +1,243 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import GrepvineServices
+@testable import NodeTestSupport
+
+@Suite("Jobs that delete or expire documents")
+struct JobWorkerTests {
+    private let node: SecureTestNode
+    private static let team = Role.write.rules(prefixes: ["team/"])
+
+    init() throws { node = try SecureTestNode() }
+
+    private func report(_ request: JobRequest, by client: TestRPCClient? = nil) throws -> JobReport
+    {
+        switch try (client ?? node.admin).call(.job(request)) {
+        case .job(let report): return report
+        case .failure(let failure): throw failure
+        case let other: throw Failure(.badRequest, "unexpected response \(other)")
+        }
+    }
+
+    private func creation(_ action: GrepJob.Action = .delete, cutoff: HybridTimestamp? = nil)
+        -> JobRequest
+    {
+        .create(.grep(GrepJob(GrepQuery("needle"), action, cutoff: cutoff)), id: "j")
+    }
+
+    /// Runs the node and its searches in small steps until the condition holds.
+    private func run(until condition: () -> Bool) throws {
+        for _ in 0..<5000 where !condition() {
+            let effects = node.test.effects
+            node.test.node.effects = []
+            for effect in effects { _ = node.test.search(effect) }
+            if !condition() { node.test.advance(.milliseconds(1)) }
+        }
+        try #require(condition())
+    }
+
+    private func finish() throws -> Job {
+        try run { !node.test.node.jobs.isActive && node.test.node.jobs.attempt == nil }
+        return try #require(report(.show("j")).jobs.first)
+    }
+
+    private func set(_ key: Key, _ text: String) throws {
+        _ = try node.admin.call(.set(key, value: Array(text.utf8), .text, .never, nil))
+    }
+
+    @Test("a job deletes strings and chunked collections that matched, and nothing newer")
+    func deletion() throws {
+        let redis = TestRedisClient(node.test)
+        #expect(redis.complete(["AUTH", try node.token(Role.admin.rules())]) == "+OK\r\n")
+        let elements = (0..<300).map { "needle \($0) " + String(repeating: "x", count: 1000) }
+        #expect(redis.complete(["RPUSH", "list"] + elements) == ":300\r\n")
+        #expect(redis.complete(["HSET", "hash", "field", "needle"]) == ":1\r\n")
+        try set("plain", "hay")
+        let cutoff = try report(.cutoff).cutoff
+        try set("other/a", "needle again")
+        try set("new", "needle")
+        #expect(try report(creation(cutoff: cutoff)).isNew)
+        let job = try finish()
+        #expect(job.state == .completed && job.counts == JobCounts(applied: 3))
+        #expect(redis.complete(["EXISTS", "team/a", "list", "hash"]) == ":0\r\n")
+        #expect(redis.complete(["EXISTS", "other/a", "new", "plain"]) == ":3\r\n")
+        #expect(try !report(creation()).isNew && !node.test.hasOpenGreps)
+        #expect(try node.admin.failure(of: .job(creation(.expire(.seconds(1))))) == .jobExists)
+    }
+
+    @Test("a document that changes between the search and the command is left alone")
+    func race() throws {
+        var query = GrepQuery("needle")
+        query.keyPrefix = Array("team/".utf8)
+        for index in 0..<200 { try set(Key("team/\(index)"), "needle") }
+        _ = try report(.create(.grep(GrepJob(query, .delete)), id: "j"))
+        // The next wake-up takes the hits and sends the commands.
+        func waitingHit() -> Key? {
+            for case (_, let response?) in node.test.node.context.replies.components[.job] {
+                if case .hits(let batch) = response, let hit = batch.hits.first { return hit.key }
+            }
+            return nil
+        }
+        try run { waitingHit() != nil }
+        let key = try #require(waitingHit())
+        try set(key, "needle again")
+        #expect(try finish().counts == JobCounts(applied: 200, skipped: 1))
+        #expect(try node.text(of: key) == "needle again")
+    }
+
+    @Test("an expiry job gives the matching documents a time to live")
+    func expiry() throws {
+        try set("plain", "hay")
+        _ = try report(creation(.expire(.seconds(10))))
+        #expect(try finish().counts.applied == 2 && node.text(of: "team/a") != nil)
+        node.test.advance(.seconds(10))
+        #expect(try node.text(of: "team/a") == nil && node.text(of: "plain") == "hay")
+    }
+
+    @Test("an incomplete search completes no part, and is reported as the node's error")
+    func incompleteSearch() throws {
+        // The limit is checked between slices of a scan, so one partition needs several.
+        let hay = String(repeating: "hay\n", count: 10_000)
+        for index in 0..<40 { try set(Key("{a}\(index)"), hay) }
+        node.test.node.context.configuration.limits.maxSearchBytes = 1
+        _ = try report(creation())
+        var rounds = 0
+        try run {
+            rounds += 1
+            return rounds > 500
+        }
+        let job = try #require(report(.show("j")).jobs.first)
+        #expect(job.state == .running && job.errors.map(\.code) == ["incomplete"])
+        #expect(job.errors.first?.worker == "n1")
+        let text = PrometheusRenderer.text(node.test.node)
+        #expect(text.contains("\ngrepvine_jobs_unfinished 1\n"))
+        #expect(!text.contains("\ngrepvine_job_parts_waiting 0\n"))
+        #expect(try report(.cancel("j")).jobs.first?.state == .cancelled)
+        #expect(try finish().state == .cancelled)
+    }
+
+    @Test("a job changes only the keys that its creator may search and write (U1)")
+    func scope() throws {
+        try set("shared/a", "needle")
+        let client = try node.client(Self.team + ["%R~shared/*"])
+        _ = try report(creation(), by: client)
+        #expect(try finish().counts == JobCounts(applied: 1, rejected: 1))
+        let left = try ["team/a", "shared/a", "other/a"].map { try node.text(of: Key($0)) != nil }
+        #expect(left == [false, true, true])
+        for rules in [Role.read.rules(), Self.team + ["-del"], Self.team + ["-grep"]] {
+            #expect(try node.client(rules).failure(of: .job(creation())) == .permissionDenied)
+        }
+    }
+
+    @Test(
+        "a job fails when its creator loses a right (U2)",
+        arguments: [["off"], ["-del"], ["resetkeys", "~other/*"]])
+    func revocation(rules: [String]) throws {
+        try node.change(.setUser(name: "ann", rules: ["on"] + Self.team, mustBeNew: true))
+        let client = TestRPCClient(node.test, certificate: .user("ann"))
+        try client.logIn()
+        // A limit on the search keeps the job from finishing first.
+        let limit = node.test.node.context.limits.maxConcurrentGreps
+        node.test.node.context.configuration.limits.maxConcurrentGreps = 0
+        _ = try report(creation(), by: client)
+        try node.change(.setUser(name: "ann", rules: rules, mustBeNew: false))
+        node.test.node.context.configuration.limits.maxConcurrentGreps = limit
+        let job = try finish()
+        #expect(job.state == .failed && job.errors.last?.code == "permission-denied")
+        #expect(try node.text(of: "team/a") != nil && node.text(of: "other/a") != nil)
+    }
+
+    @Test("users reach only their own jobs, and cannot claim the parts of the nodes (U1)")
+    func visibility() throws {
+        let (owner, other) = (try node.client(Self.team), try node.client(Self.team))
+        _ = try report(creation(), by: owner)
+        let listed = try [owner, other, node.admin].map { try report(.list, by: $0).jobs.count }
+        #expect(listed == [1, 0, 1])
+        for request in [JobRequest.show("j"), .cancel("j"), .claim("j", worker: "w")] {
+            #expect(try other.failure(of: .job(request)) == .unknownJob)
+        }
+        #expect(try other.failure(of: .job(creation())) == .jobExists)
+        #expect(try owner.failure(of: .job(.claim("j", worker: "w"))) == .badRequest)
+    }
+
+    @Test("a job that could not run as asked is refused")
+    func validation() throws {
+        var limited = GrepQuery("needle")
+        limited.limit = 1
+        let invalid = [
+            GrepJob(limited, .delete), GrepJob(GrepQuery("needle"), .expire(.zero)),
+            GrepJob(GrepQuery("needle"), .delete, cutoff: HybridTimestamp(rawValue: .max)),
+            GrepJob(GrepQuery("("), .delete),
+        ]
+        let codes = try invalid.map {
+            try node.admin.failure(of: .job(.create(.grep($0), id: nil)))
+        }
+        #expect(codes == [.badRequest, .badRequest, .badRequest, .badPattern])
+        #expect(try report(.list).jobs.isEmpty)
+    }
+
+    @Test("a pattern with an empty alternative is refused, unless more must match")
+    func emptyAlternative() throws {
+        for pattern in ["a|", "a||b", "(?:a)|(?:)", "^(?:(?:)|(?:a))$"] {
+            let request = JobRequest.create(.grep(GrepJob(GrepQuery(pattern), .delete)), id: nil)
+            #expect(try node.admin.failure(of: .job(request)) == .badPattern)
+        }
+        for pattern in ["a(b|)", ""] {
+            _ = try report(.create(.grep(GrepJob(GrepQuery(pattern), .delete)), id: nil))
+        }
+    }
+
+    @Test("reading the records of jobs does not count as a client's command")
+    func listingIsNotCounted() throws {
+        _ = try report(creation())
+        _ = try finish()
+        let before = node.test.node.context.metrics.atomicCommands
+        _ = try report(.list)
+        let after = node.test.node.context.metrics.atomicCommands
+        #expect(after == before)
+    }
+
+    @Test("a job continues and is listed again after the index has been lost")
+    func lostIndex() throws {
+        _ = try report(creation())
+        try run { node.test.node.jobs.unfinished == ["j"] }
+        var isRemoved = false
+        node.test.change { node in
+            node.jobs.updateRecord(JobIndex.recordName, &node.context) {
+                (index: inout JobIndex?, _) in
+                index = nil
+            } then: { _, _, _ in
+                isRemoved = true
+            }
+            node.stepJobs()
+        }
+        try run { isRemoved }
+        #expect(try finish().state == .completed)
+        #expect(try report(.list).jobs.map(\.id) == ["j"])
+    }
+
+    @Test("a listing counts the jobs that it reads towards the limit on pending requests")
+    func listingLimit() throws {
+        _ = try report(creation())
+        _ = try finish()
+        let numbers = (1..<JobCoordinator.maxPendingRequests).map { UInt64.max - UInt64($0) }
+        for number in numbers { node.test.node.jobs.continuations[number] = { _, _, _ in } }
+        #expect(try node.admin.failure(of: .job(.list)) == .overloaded)
+        for number in numbers { node.test.node.jobs.continuations[number] = nil }
+        #expect(try report(.list).jobs.count == 1)
+    }
+
+    @Test("a node without unfinished jobs sends no requests")
+    func idle() throws {
+        _ = try report(creation())
+        _ = try finish()
+        node.test.advance(.seconds(1))
+        let before = node.test.node.jobs.lastRequestNumber
+        node.test.advance(.seconds(30))
+        let after = node.test.node.jobs.lastRequestNumber
+        #expect(after == before)
+    }
+}

@@ -1,0 +1,81 @@
+import GrepvineDistCore
+import GrepvineStorage
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("The epoch check at replicas")
+struct EpochCheckTests {
+    private let cluster = ThreeNodeCluster()
+
+    /// Puts the second node in epoch 7. Only the partition of `moved` has changed, in epoch 5.
+    init() throws {
+        let old = try #require(cluster.nodes[1].topology)
+        var state = RebalanceState()
+        state.changedAt = Partition.all.map { $0 == Partition(of: "moved") ? 5 : 0 }
+        cluster.nodes[1].node.context.topology = Topology(
+            cluster: old.cluster, clusterID: old.clusterID, epoch: 7, replicas: old.replicas,
+            members: old.members, owners: old.owners, rebalance: state)
+    }
+
+    /// The body of a request about `key`, and the body of the reply that rejects it.
+    private static func messages(_ kind: PeerMessageKind, _ key: Key)
+        -> (request: [UInt8], rejection: [UInt8])
+    {
+        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 4)
+        let record = Record(key: key, version: version, value: [65]).encoded()
+        let id: [UInt8] = [9, 0, 0, 0, 0, 0, 0, 0]
+        let notOwner = WriteReplyMessage(.notOwner(epoch: 7)).encoded()
+        switch kind {
+        case .write: return (WriteMessage().encoded(with: record), notOwner)
+        case .writeBatch: return (id + record, notOwner)
+        case .read:
+            let read = ReadMessage.encoded(wantsValue: true, key: key.bytes)
+            return (read, ReadReplyMessage(nil).encoded())
+        case .pull:
+            let pull = RecoveryPullMessage(
+                partition: Partition(of: key), cursor: 0, digest: .empty, horizon: .none)
+            return (pull.encoded(), RecoveryPullReplyMessage(.notOwner, horizon: .none).encoded())
+        default:
+            return (id + [UInt8(key.bytes.count), 0] + key.bytes, ReadReplyMessage(nil).encoded())
+        }
+    }
+
+    /// Delivers a request from the first node, and returns the bodies of the frames sent to it.
+    private func replies(to body: [UInt8], _ kind: PeerMessageKind, epoch: UInt64) -> [[UInt8]] {
+        let (sender, test) = (cluster.nodes[0].node.id, cluster.nodes[1])
+        let header = FrameHeader(kind: kind.rawValue, requestID: 9, epoch: epoch)
+        body.withUnsafeBytes {
+            test.node.handle(.frame(header, body: $0, from: sender), at: test.now)
+        }
+        var bodies: [[UInt8]] = []
+        test.node.peers[sender]?.outbox.drain { bytes in
+            var rest = bytes
+            while case .frame(_, let body, let length) = FrameDecoder().decode(rest) {
+                bodies.append(Array(body))
+                rest = UnsafeRawBufferPointer(rebasing: rest[length...])
+            }
+        }
+        return bodies
+    }
+
+    @Test(
+        "a replica serves only epochs from the partition's last change to its own (M1)",
+        arguments: [PeerMessageKind.write, .writeBatch, .read, .readBatch, .versionBatch, .pull]
+            .map(\.rawValue),
+        [
+            (key: "moved", epoch: 4, isServed: false), ("moved", 5, true), ("moved", 7, true),
+            ("moved", 8, false), ("other", 1, true), ("other", 8, false),
+        ])
+    func check(kind: UInt8, request: (key: String, epoch: Int, isServed: Bool)) throws {
+        let kind = try #require(PeerMessageKind(rawValue: kind))
+        let (body, rejection) = Self.messages(kind, Key(request.key))
+        let replies = replies(to: body, kind, epoch: UInt64(request.epoch))
+        #expect(!replies.isEmpty && replies.contains(rejection) != request.isServed)
+        let isStored = cluster.value(of: request.key, at: 1) != nil
+        #expect(isStored == (request.isServed && [.write, .writeBatch].contains(kind)))
+    }
+}

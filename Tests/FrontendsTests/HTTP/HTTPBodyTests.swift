@@ -1,0 +1,162 @@
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineHTTP
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Bodies of HTTP requests")
+struct HTTPBodyTests {
+    /// Responds with the body. With `?hold`, it takes none until the test has advanced the clock.
+    private struct Echo: HTTPHandler {
+        var wantsBody = true
+        var streamed: [UInt8] = []
+
+        mutating func resume(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer) {
+            wantsBody = call.parameter("hold") == nil || node.now.instant > call.started
+        }
+
+        mutating func receive(
+            body: UnsafeRawBufferPointer, _ call: inout HTTPCall, _ node: inout Node,
+            _ output: inout IOBuffer
+        ) {
+            #expect(wantsBody && body.count <= 64 << 10)
+            streamed += body
+        }
+
+        func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
+            throws(HTTPProblem)
+        {
+            if call.parameter("late") != nil { throw HTTPProblem(Failure(.timedOut, "late")) }
+            call.respond(200, body: call.body + streamed, &output)
+        }
+    }
+
+    private static let limit = 200_000
+    private static let hello = base64("H4sIAAAAAAACA8tIzcnJVwAA9vmB7QYAAAA")
+    private static let world = base64("H4sIAAAAAAACAyvPL8pJAQBDEXc6BQAAAA")
+    /// As many letters as the limit allows, compressed.
+    private static let full = base64(
+        "H4sIAAAAAAACA+3BMQEAAADCoKzrX8IM/kABAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+            + "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+            + "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"
+            + "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAK8Bm1Np4EANAwA")
+
+    private static func base64(_ text: String) -> [UInt8] { Base64.decoded(text.utf8) ?? [] }
+
+    private static func client(_ test: TestNode = TestNode()) -> TestHTTPClient {
+        let http = TestHTTPClient(test)
+        let modes: [(String, HTTPRoute.BodyMode)] = [
+            ("PUT", .buffered(limit: limit)), ("POST", .streamed(limit: limit)), ("GET", .none),
+        ]
+        http.session.routes = modes.map { method, mode in
+            HTTPRoute(
+                method: method, path: "/e", name: "echo", summary: "", permission: .open,
+                body: mode,
+                parameters: [.query("hold", .any, ""), .query("late", .any, "")], responses: [],
+                handler: { _ in Echo() })
+        }
+        return http
+    }
+
+    private static func head(_ start: String, _ headers: String...) -> [UInt8] {
+        Array(
+            (["\(start) HTTP/1.1", "Host: a"] + headers + ["", ""]).joined(separator: "\r\n").utf8)
+    }
+
+    private static func gzipped(_ method: String, _ body: [UInt8], chunkSize: Int) -> [UInt8] {
+        var bytes = head(method + " /e", "Content-Encoding: gzip", "Transfer-Encoding: chunked")
+        for start in stride(from: 0, to: body.count, by: chunkSize) {
+            let chunk = body[start...].prefix(chunkSize)
+            bytes += Array("\(String(chunk.count, radix: 16))\r\n".utf8) + chunk + [13, 10]
+        }
+        return bytes + "0\r\n\r\n".utf8
+    }
+
+    @Test(
+        "gzip members are joined, however they are cut", arguments: ["PUT", "POST"], [1, 7, 999])
+    func gzip(_ method: String, _ chunkSize: Int) {
+        let http = Self.client()
+        func send(_ body: [UInt8]) -> String? {
+            TestHTTPResponse(http.send(Self.gzipped(method, body, chunkSize: chunkSize))).body
+        }
+        #expect(send(Self.hello + Self.world) == "hello world")
+        #expect(send(Self.full)?.utf8.count == Self.limit)
+        #expect(!http.isClosing && http.test.node.metrics.http.bufferedBytes == 0)
+    }
+
+    @Test(
+        "gzip data that is truncated, corrupt or too large is refused", arguments: ["PUT", "POST"])
+    func badGzip(_ method: String) {
+        func status(_ body: [UInt8]) -> Int {
+            TestHTTPResponse(Self.client().send(Self.gzipped(method, body, chunkSize: 999))).status
+        }
+        for count in Self.hello.indices { #expect(status(Array(Self.hello[..<count])) == 400) }
+        #expect(status(Self.hello + Self.world.dropLast()) == 400)
+        #expect(status(Self.hello + [0, 0, 0, 0]) == 400)
+        var wrongChecksum = Self.hello
+        wrongChecksum[wrongChecksum.count - 5] ^= 1
+        #expect(status(wrongChecksum) == 400)
+        #expect(status(Self.full + Self.hello) == 413)
+    }
+
+    @Test(
+        "a refused request's body is never taken for a request",
+        arguments: [
+            ("PUT /none", "X: y", 404), ("PUT /e?other", "X: y", 400),
+            ("PUT /e?hold&hold", "X: y", 400), ("PUT /e", "Content-Encoding: br", 415),
+            ("PUT /e", "Content-Encoding: gzip, gzip", 415), ("POST /e", "Origin: http://a", 403),
+        ])
+    func refused(_ start: String, _ header: String, _ status: Int) {
+        let inner = Self.head("GET /e")
+        let http = Self.client()
+        let reply = http.send(Self.head(start, header, "Content-Length: \(inner.count)"))
+        #expect(TestHTTPResponse(reply).status == status && http.awaitsClient)
+        #expect(http.send(inner) == "" && http.get("/e").status == 200)
+        for framing in ["Transfer-Encoding: chunked", "Content-Length: 1000000"] {
+            let other = Self.client()
+            let reply = TestHTTPResponse(other.send(Self.head(start, header, framing) + inner))
+            #expect(reply.head.contains("connection: close") && other.isClosing)
+            #expect(reply.status == status && reply.body?.contains("HTTP/1.1") == false)
+        }
+    }
+
+    @Test("a body that is too large is refused before it is sent, without Retry-After")
+    func tooLarge() {
+        let head = Self.head("PUT /e", "Expect: 100-continue", "Content-Length: \(Self.limit + 1)")
+        let reply = Self.client().send(head)
+        #expect(reply.hasPrefix("HTTP/1.1 413 ") && !reply.contains("retry-after"))
+    }
+
+    @Test("a timeout is 504 for a read and 503 for a write")
+    func timeouts() {
+        #expect(Self.client().get("/e?late").status == 504)
+        let write = Self.client().post("/e?late", "")
+        #expect(write.status == 503 && write.head.contains("retry-after: 1"))
+    }
+
+    @Test("back-pressure does not count as waiting for the client, and a stalled body does")
+    func backPressure() {
+        let http = Self.client()
+        #expect(http.send(Self.head("POST /e?hold", "Content-Length: 3") + "a".utf8) == "")
+        #expect(!http.awaitsClient)
+        http.test.advance(.seconds(1))
+        #expect(http.send("") == "" && http.awaitsClient)
+        #expect(TestHTTPResponse(http.send("bc")).body == "abc" && !http.awaitsClient)
+    }
+
+    @Test("buffered bodies share a limit, and a disconnect frees their memory")
+    func sharedLimit() {
+        let test = TestNode()
+        test.node.context.metrics.http.bufferedBytes = HTTPCall.maxBufferedBytes - 5
+        let request = Self.head("PUT /e", "Content-Length: 4") + "abcd".utf8
+        let first = Self.client(test)
+        #expect(first.send(request.dropLast()) == "")
+        #expect(TestHTTPResponse(Self.client(test).send(request)).status == 503)
+        first.close()
+        #expect(TestHTTPResponse(Self.client(test).send(request)).body == "abcd")
+        #expect(test.node.metrics.http.bufferedBytes == HTTPCall.maxBufferedBytes - 5)
+    }
+}

@@ -1,0 +1,301 @@
+import GrepvineDistCore
+import GrepvineDocuments
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import GrepvineServices
+@testable import NodeTestSupport
+
+@Suite("Ingest over HTTP")
+struct HTTPIngestTests {
+    @Test("valid documents of a mixed body are stored, and the others are reported by line")
+    func mixedBody() {
+        let fixture = IngestFixture(TestNode { $0.limits.maxValueSize = 40 })
+        let body = "{\"id\":1}\r\n\r\nnot json\n{}\n" + IngestFixture.lines(5..<6, padding: 40)
+        let response = fixture.post(
+            "prefix=p/&key=id&ttl=1m", body + #"{"id":"b"}"#,
+            ["Content-Type: application/x-www-form-urlencoded"])
+        #expect(
+            response.has(
+                200, #""stored":2,"rejected":3"#, #""line":3,"code":"invalid-json""#,
+                #""line":4,"code":"missing-key""#, #""line":5,"code":"too-large""#))
+        #expect(fixture.stored("p/1")?.text == #"{"id":1}"# && fixture.stored("p/b")?.type == .json)
+        #expect(
+            fixture.stored("p/b").flatMap(\.end).map { $0 >= TestNode.start + .seconds(60) } == true
+        )
+        #expect(fixture.nodes[0].metrics.ingest.rejectedDocuments == 3)
+    }
+
+    @Test(
+        "a request that can never succeed gets 422",
+        arguments: [
+            ("key=id", "{}\n[]"), ("key=", "{}"), ("ttl=5", "{}"), ("ttl=0s", "{}"),
+            ("consistency=two", "{}"), ("colour=red", "{}"), ("prefix=%FFgrepvine", "{}"),
+        ])
+    func hopeless(_ query: String, _ body: String) {
+        let fixture = IngestFixture(TestNode())
+        #expect(fixture.post(query, body).status == 422)
+        #expect(fixture.keyCount() == 0)
+    }
+
+    @Test("the reply stays below 4 KiB however many lines are rejected")
+    func shortReply() {
+        let name = String(repeating: "n", count: 1000)
+        let body = "{\"\(name)\":1}\n" + String(repeating: "{}\n", count: 500)
+        let response = IngestFixture(TestNode()).post("key=\(name)", body)
+        #expect(response.has(200, #""rejected":500"#))
+        #expect(response.head.utf8.count + (response.body?.utf8.count ?? 0) < 4096)
+    }
+
+    @Test(
+        "the last document of a key wins, within a batch and across batches",
+        arguments: [(3, "one"), (3, "quorum"), (3, "all"), (2, "quorum"), (1, "quorum")])
+    func order(_ owners: Int, _ level: String) {
+        let fixture = IngestFixture(owners: owners)
+        let count = DocumentSplitter.batchCount + 200
+        let body = (0..<count).map { #"{"id":\#($0 % 4),"n":\#($0)}"# }.joined(separator: ",")
+        let response = fixture.post("key=id&consistency=\(level)", "[\(body)]")
+        #expect(response.has(200, #""stored":\#(count),"#))
+        fixture.step()
+        for id in 0..<4 {
+            let expected = #"{"id":\#(id),"n":\#(count - 4 + id)}"#
+            #expect(fixture.stored("\(id)", at: 1)?.text == expected)
+        }
+    }
+
+    @Test("documents reach each owner in one frame, and large ones are stored too")
+    func batching() throws {
+        let fixture = IngestFixture(owners: 3)
+        fixture.clients[0].feed(IngestFixture.request("key=id", IngestFixture.lines(0..<100)))
+        let frames = try #require(fixture.cluster).exchange()
+        #expect(frames[.writeBatch] == 2 && frames[.write] == nil)
+        #expect(fixture.response(of: 0).has(200, #""stored":100"#))
+        #expect(fixture.post("key=id", IngestFixture.lines(0..<2, padding: 300_000)).status == 200)
+        #expect(fixture.stored("1", at: 2).map { $0.text.utf8.count > 300_000 } == true)
+    }
+
+    @Test("a silent owner does not fail QUORUM; a level that is out of reach gives 503")
+    func silentOwners() {
+        let fixture = IngestFixture(owners: 3)
+        fixture.cluster?.isolated = [2]
+        #expect(fixture.post("key=id", IngestFixture.lines(0..<20)).has(200, #""stored":20"#))
+        let response = fixture.post("key=id&consistency=all", IngestFixture.lines(0..<20))
+        #expect(response.status == 503 && response.head.contains("retry-after"))
+        fixture.cluster?.isolated = [1, 2]
+        #expect(fixture.post("key=id", "bad line\n" + IngestFixture.lines(20..<30)).status == 503)
+    }
+
+    @Test("a node whose owners do not answer stops reading the body")
+    func backpressure() {
+        let fixture = IngestFixture(owners: 3)
+        fixture.cluster?.isolated = [1, 2]
+        let body = IngestFixture.lines(0..<400, padding: 10_000)
+        fixture.clients[0].feed(IngestFixture.request("key=id", body))
+        let held = fixture.nodes[0].node.ingest.bytes
+        #expect((1 << 20..<2 << 20).contains(held) && !fixture.clients[0].awaitsClient)
+    }
+
+    @Test("fewer writes are in flight on the general path")
+    func generalPathWindow() {
+        let fixture = IngestFixture(owners: 3)
+        let body = IngestFixture.lines(0..<600)
+        fixture.clients[0].feed(IngestFixture.request("key=id&consistency=all", body))
+        fixture.nodes[0].advance(.milliseconds(5))
+        let pending = fixture.nodes[0].node.ingest.pendingWrites
+        #expect(pending == IngestQueue.maxPendingGeneralWrites)
+        #expect(fixture.response(of: 0).has(200, #""stored":600"#))
+    }
+
+    @Test("a disconnected owner does not reduce the writes in flight")
+    func windowWithoutOwner() {
+        let fixture = IngestFixture(owners: 3)
+        let test = fixture.nodes[0]
+        fixture.cluster?.isolated = [2]
+        test.node.handle(.linkDown(fixture.nodes[2].node.id), at: test.now)
+        fixture.clients[0].feed(IngestFixture.request("key=id", IngestFixture.lines(0..<600)))
+        test.advance(.milliseconds(5))
+        let batched = test.node.writes.fastPath.count
+        #expect(batched == 600)
+        #expect(fixture.response(of: 0).has(200, #""stored":600"#))
+        #expect(test.node.pendingWork.hints == 600)
+    }
+
+    @Test("the documents of a stream are stored before it ends")
+    func slowStream() {
+        let fixture = IngestFixture(TestNode())
+        let request = IngestFixture.request("key=id", "{\"id\":1}\n{\"id\":2}")
+        fixture.clients[0].feed(request.dropLast(3))
+        #expect(fixture.stored("1") != nil && fixture.clients[0].bufferedBytes == 0)
+        fixture.clients[0].feed(request.suffix(3))
+        #expect(fixture.response(of: 0).has(200, #""stored":2"#))
+    }
+
+    @Test("a full node answers 503")
+    func fullNode() {
+        let fixture = IngestFixture(TestNode { $0.limits.maxMemory = 16 << 20 })
+        let statuses = (0..<9).lazy.map {
+            fixture.post("prefix=\($0)/", IngestFixture.lines(0..<4, padding: 500_000))
+        }
+        #expect(statuses.first { $0.status != 200 }?.has(503, "overloaded") == true)
+    }
+
+    @Test("generated keys are unique across nodes and sort by time")
+    func generatedKeys() {
+        let fixture = IngestFixture(owners: 3)
+        let (first, second) = (
+            fixture.nodes[1].node.nextKeyStem(), fixture.nodes[1].node.nextKeyStem()
+        )
+        let other = fixture.nodes[0].node.nextKeyStem()
+        #expect(first.lexicographicallyPrecedes(second) && other != first)
+        fixture.step()
+        #expect(second.lexicographicallyPrecedes(fixture.nodes[0].node.nextKeyStem()))
+        for index in 0..<3 { fixture.clients[index].feed(IngestFixture.request("", "{}\n{}")) }
+        for index in 0..<3 { #expect(fixture.response(of: index).status == 200) }
+        #expect(fixture.keyCount() == 6)
+    }
+
+    @Test("413 has no Retry-After, and 429 has one")
+    func limits() {
+        let fixture = IngestFixture(TestNode { ($0.ingest.maxBodySize, $0.ingest.rate) = (10, 2) })
+        let large = fixture.post("", IngestFixture.lines(0..<2))
+        #expect(large.status == 413 && !large.head.contains("retry-after"))
+        #expect(fixture.post("", "{}").status == 200)
+        let limited = fixture.post("", "{}")
+        #expect(limited.status == 429 && limited.head.contains("retry-after: 1"))
+        fixture.step(.seconds(1))
+        #expect(fixture.post("", "{}").status == 200)
+    }
+
+    @Test("each document needs the permission to write its key, over HTTP and RPC (U1)")
+    func permissions() throws {
+        let node = try SecureTestNode()
+        let fixture = IngestFixture(node.test)
+        let rules = Role.write.rules(prefixes: ["team/"])
+        let writer = ["Authorization: Bearer " + (try node.token(rules))]
+        let reader = ["Authorization: Bearer " + (try node.token(Role.read.rules()))]
+        let body = "{\"id\":\"team/a\"}\n{\"id\":\"other/a\"}"
+        #expect(fixture.post("key=id", body, reader).status == 403)
+        #expect(fixture.post("prefix=other/", body, writer).status == 403)
+        #expect(fixture.post("key=id", body, writer).has(200, #"2,"code":"permission-denied""#))
+        var batch = IngestBatch(prefix: [], keys: .field(Array("id".utf8)), acceptsRecords: true)
+        batch.documents.append(Array(#"{"$key":"other/b","value":"v"}"#.utf8), line: 1, ordinal: 0)
+        guard case .ingested(let result) = try node.client(rules).call(.ingest(batch)) else {
+            throw Failure(.badRequest, "no result")
+        }
+        #expect(
+            result.errors.map(\.code) == ["permission-denied"] && fixture.stored("other/b") == nil)
+        #expect(try node.text(of: "other/a") == "needle theirs")
+        #expect(try node.text(of: "team/a") == #"{"id":"team/a"}"#)
+    }
+
+    @Test("the rule of a prefix validates documents, fills in defaults and sets the lifetime")
+    func prefixRules() throws {
+        let fixture = IngestFixture(TestNode())
+        let schema = #"{"required":["n"],"properties":{"d":{"default":7}}}"#
+        let rule = PrefixRule(lifetime: PrefixRule.Lifetime("1h"), validation: .schema(schema))
+        let change = Request.topologyChange(.rule(prefix: Array("p/".utf8), rule))
+        fixture.nodes[0].change {
+            $0.handle(.request(change, RequestID(session: 1, number: 1), deadline: nil), at: $0.now)
+        }
+        fixture.step(.seconds(1))
+        let response = fixture.post("prefix=p/&key=id", "{\"id\":1,\"n\":0}\n{\"id\":2}")
+        #expect(response.has(200, #""stored":1,"rejected":1"#, #""line":2"#))
+        #expect(fixture.stored("p/1")?.text.contains(#""d":7"#) == true)
+        #expect(fixture.post("prefix=p/&key=id&ttl=1m", #"{"id":3,"n":0}"#).status == 200)
+        #expect(fixture.post("prefix=p/&key=id&ttl=never", #"{"id":4,"n":0}"#).status == 200)
+        #expect(fixture.stored("p/4")?.end == nil)
+        let ends = try ["p/1", "p/3"].map { try #require(fixture.stored($0)?.end) }
+        #expect(
+            ends[0] > TestNode.start + .seconds(3600) && ends[1] < TestNode.start + .seconds(70))
+    }
+
+    @Test("a header gives the lifetime unless the query does, as for PUT")
+    func lifetimeHeader() {
+        let (fixture, headers) = (IngestFixture(TestNode()), ["Grepvine-TTL: 1h"])
+        #expect(fixture.post("key=id", #"{"id":1}"#, headers).status == 200)
+        #expect(fixture.post("key=id&ttl=never", #"{"id":2}"#, headers).status == 200)
+        #expect(fixture.stored("1")?.end != nil)
+        #expect(fixture.stored("2")?.end == nil)
+    }
+
+    @Test("a body that is declared as NDJSON is never an array")
+    func declaredLines() {
+        let headers = ["Content-Type: Application/X-NDJSON; charset=utf-8"]
+        let response = IngestFixture(TestNode()).post("", "[{\"cut\n{}\n{}", headers)
+        #expect(response.has(200, #""stored":2,"rejected":1"#))
+    }
+
+    @Test("keys that different nodes generate within one millisecond sort by time")
+    func orderWithinMillisecond() {
+        let fixture = IngestFixture(owners: 3)
+        let now = fixture.nodes[0].now
+        var previous: [UInt8] = []
+        for (step, index) in [0, 0, 1, 2, 1, 0].enumerated() {
+            let time = MonotonicAndWallTime(
+                instant: now.instant, wall: now.wall, wallFraction: UInt16(100 * step))
+            fixture.nodes[index].node.handle(.wake, at: time)
+            let stem = fixture.nodes[index].node.nextKeyStem()
+            #expect(previous.lexicographicallyPrecedes(stem))
+            previous = stem
+        }
+    }
+
+    @Test("a failed request reports the documents that are stored and those that may be")
+    func countsOfFailures() {
+        let fixture = IngestFixture(owners: 3)
+        let head = "POST /v1/ingest HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n"
+        fixture.clients[1].feed(Array((head + "6\r\n{}\n{}\n\r\n").utf8))
+        fixture.clients[1].feed(Array("no size\r\n".utf8))
+        #expect(fixture.response(of: 1).has(422, #""stored":2,"#, #""unconfirmed":0,"#))
+        #expect(fixture.post("ttl=5", "{}").has(422, #""stored":0,"#))
+        fixture.cluster?.isolated = [1, 2]
+        let response = fixture.post("", "bad\n{}\n{}")
+        #expect(response.has(503, #""stored":0,"rejected":1"#, #""unconfirmed":2,"#))
+    }
+
+    @Test("after a refusal, a request must fit on a majority, beside the other requests")
+    func roomAfterRefusal() {
+        var limit = 256 << 20
+        let fixture = IngestFixture(owners: 3) {
+            $0.limits.maxMemory = limit
+            limit = 16 << 20
+        }
+        #expect(fixture.post("", "{}").status == 200)
+        let test = fixture.nodes[0]
+        // The result is nil for a refusal.
+        func holds(_ size: Int) -> Bool? {
+            try? test.node.mustHoldIngest(size: size, count: 1, reserved: 0, isStream: false)
+        }
+        #expect(holds(11 << 20) == false)
+        let now = test.node.context.now.instant
+        test.node.ingest.lastRefusal = now
+        #expect(holds(11 << 20) == nil)
+        #expect(holds(6 << 20) == true)
+        test.node.context.metrics.http.bufferedBytes = 6 << 20
+        #expect(holds(6 << 20) == nil)
+    }
+
+    @Test("a nearly full node stores all of a request without keys or nothing, also if it recurs")
+    func nearlyFullNode() {
+        let test = TestNode { $0.limits.maxMemory = 16 << 20 }
+        let fixture = IngestFixture(test)
+        #expect(fixture.post("key=id", IngestFixture.lines(0..<160, padding: 50_000)).status == 200)
+        let small = IngestFixture.lines(0..<10, padding: 30_000)
+        for _ in 0..<2 { #expect(fixture.post("", small).has(200, #""stored":10,"#)) }
+        let response = fixture.post("", IngestFixture.lines(0..<100, padding: 50_000))
+        #expect(response.has(503, "overloaded", #""stored":0,"#))
+        #expect(fixture.keyCount() == 180 && test.metrics.http.bufferedBytes == 0)
+    }
+
+    @Test("refused requests are counted, including uploads to an unknown path")
+    func refusedRequests() {
+        let fixture = IngestFixture(TestNode())
+        #expect(fixture.post("", "{}").status == 200)
+        #expect(fixture.clients[0].get("/favicon.png").status == 404)
+        #expect(fixture.post("", "{}", ["Content-Encoding: zstd"]).status == 415)
+        #expect(fixture.clients[0].call("POST /logs", body: "{}").status == 404)
+        #expect(fixture.nodes[0].metrics.ingest.refusedRequests == 2)
+    }
+}
