@@ -15,9 +15,9 @@ FULL_SCAN = "[0-9]{3}-[0-9]{4}"
 
 
 def measure(options, stack, _):
-    def load(test, *flags):
+    def load(test, *flags, rounds=1):
         return comparison.resp_bench(
-            node, "--test", test, "--keys", options.keys, "--size", 1024, *flags)
+            node, "--test", test, "--keys", options.keys, "--size", 1024, *flags, rounds=rounds)
 
     def greps(title, *flags):
         print(f"== grep {title}")
@@ -27,7 +27,7 @@ def measure(options, stack, _):
         print(f"== 5,000 reads/s {title}")
         time.sleep(1)
         print(require(*load(
-            "get", "--skip-load", "--clients", 8, "--rate", 5000, "--rounds", options.rounds)))
+            "get", "--skip-load", "--clients", 8, "--rate", 5000, rounds=options.rounds)))
 
     cluster = stack.enter_context(
         Cluster("--max-memory", "5g", "--read-consistency", "one", timeout=900))

@@ -29,7 +29,7 @@ def measure(options, stack, goals):
                 "--grep", '"id":"0000000', "--grep", pattern, timeout=900))
 
     # Without hints, repair and failure detection, a replica that has missed writes stays behind.
-    writer, reader, stale = stack.enter_context(Cluster(
+    reader, stale, writer = stack.enter_context(Cluster(
         "--enable-chaos", "--hints-memory", 0, "--repair-interval", "10m",
         "--gossip-suspicion-multiplier", 40, "--gossip-probe-interval", "10s")).start(3)
     write("old")

@@ -90,10 +90,10 @@ def start_nodes(stack, binary, count, *flags, **options):
     return cluster
 
 
-def resp_bench(server, *flags):
-    """Returns the command for one round of `grepvine bench --resp` that keeps its keys."""
-    return [
-        BINARY, "bench", "--resp", f"{HOST}:{server.resp}", "--rounds", 1, "--keep-keys", *flags]
+def resp_bench(server, *flags, rounds=1):
+    """Returns a `grepvine bench --resp` command that keeps its keys."""
+    address = f"{HOST}:{server.resp}"
+    return [BINARY, "bench", "--resp", address, "--rounds", rounds, "--keep-keys", *flags]
 
 
 def result_of(command):

@@ -57,8 +57,7 @@ class Client(threading.Thread):
         print(self.violations[-1], file=sys.stderr)
 
     def live_node(self, generator):
-        return generator.choice(
-            [node for node in self.cluster.members if node.process.returncode is None])
+        return generator.choice([node for node in self.cluster.members if node.is_running()])
 
 
 class Worker(Client):
