@@ -2,7 +2,9 @@ import GrepvineDistCore
 
 /// The multi-key set commands.
 extension TransactionContext {
-    static let setCommands: [MultiKeyCommand] =
+    static let setCommands: [MultiKeyCommand] = setMoves + setOperations
+
+    private static let setMoves: [MultiKeyCommand] =
         [
             MultiKeyCommand("smove", 4, (1, 2, 1), "set", "Moves a member from one set to another.")
             {
@@ -17,11 +19,13 @@ extension TransactionContext {
                 return reply
             }
         ]
-        + [
+
+    private static let setOperations: [MultiKeyCommand] =
+        [
             ("sinter", "Computes the intersection of sets."),
             ("sunion", "Computes the union of sets."),
             ("sdiff", "Computes the difference between the first set and the others."),
-        ].flatMap { name, summary in
+        ].flatMap { (name: String, summary: String) -> [MultiKeyCommand] in
             [
                 MultiKeyCommand(name, -2, (1, -1, 1), "set", summary, write: false) {
                     (transaction, arguments) throws(CommandFailure) in

@@ -3,12 +3,14 @@ import GrepvineDistCore
 /// The multi-key sorted set commands, along with SINTERCARD, LMPOP and BLMPOP, which share their
 /// implementations.
 extension TransactionContext {
-    static let sortedSetCommands: [MultiKeyCommand] =
+    static let sortedSetCommands: [MultiKeyCommand] = sortedSetOperations + otherSortedSetCommands
+
+    private static let sortedSetOperations: [MultiKeyCommand] =
         [
             ("zunion", "Computes the union of sorted sets."),
             ("zinter", "Computes the intersection of sorted sets."),
             ("zdiff", "Computes the difference between the first sorted set and the others."),
-        ].flatMap { name, summary in
+        ].flatMap { (name: String, summary: String) -> [MultiKeyCommand] in
             [
                 MultiKeyCommand(
                     name, -3, (0, 0, 0), "sortedset", summary, movable: .afterNumKeys(1),
@@ -36,7 +38,10 @@ extension TransactionContext {
                     return .count(members.count)
                 },
             ]
-        } + [
+        }
+
+    private static let otherSortedSetCommands: [MultiKeyCommand] =
+        [
             intersectionCardinality("zintercard", "sortedset"),
             intersectionCardinality("sintercard", "set"),
             MultiKeyCommand(
