@@ -23,8 +23,7 @@ export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
 # All targets use one of two sets of flags, so that they share build products (docs/decisions/0129).
-DEBUG_FLAGS = $(DEBUG_INFO) -Xswiftc -index-ignore-system-modules -Xswiftc -use-ld=lld \
-	-Xswiftc -driver-batch-size-limit -Xswiftc 100
+DEBUG_FLAGS = $(DEBUG_INFO) -Xswiftc -index-ignore-system-modules -Xswiftc -use-ld=lld
 # The thorough tests are linked with the optimised modules, which needs -enable-testing. The
 # optimisation flags are in Package.swift.
 RELEASE_FLAGS = $(DEBUG_INFO) -c release -Xswiftc -enable-testing
