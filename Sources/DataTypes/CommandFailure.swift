@@ -14,11 +14,9 @@ struct CommandFailure: Error {
     }
 
     static let syntax = CommandFailure(text: "ERR syntax error")
-    static let notInteger = CommandFailure(
-        text: "ERR value is not an integer or out of range")
+    static let notInteger = CommandFailure(text: "ERR value is not an integer or out of range")
     static let wrongArity = CommandFailure(text: "ERR wrong number of arguments")
-    static let notPositive = CommandFailure(
-        text: "ERR value is out of range, must be positive")
+    static let notPositive = CommandFailure(text: "ERR value is out of range, must be positive")
     static let notFloat = CommandFailure(text: "ERR value is not a valid float")
     static let wrongType = CommandFailure(
         text: "WRONGTYPE Operation against a key holding the wrong kind of value")

@@ -86,8 +86,7 @@ struct LineCollector {
         guard isPastLimit else { return unsafe addContext(of: bytes, &finder) }
         let end = unsafe bytes.lineFeed(from: index, to: bytes.count)
         let isMatch = unsafe finder.matches(bytes, lineFrom: index, to: end)
-        unsafe add(
-            index..<end, of: bytes, isMatch: isMatch != hitLines.isInverted, &finder)
+        unsafe add(index..<end, of: bytes, isMatch: isMatch != hitLines.isInverted, &finder)
     }
 
     private mutating func addContext(

@@ -193,8 +193,7 @@ package struct LineMatcher: Sendable {
             if query.options.inverted {
                 hit.matches += 1
             } else {
-                unsafe finder.findSpans(
-                    in: bytes, from: line.lowerBound, to: line.upperBound)
+                unsafe finder.findSpans(in: bytes, from: line.lowerBound, to: line.upperBound)
                 hit.matches += max(1, finder.spans.count)
             }
         }

@@ -61,8 +61,7 @@ extension ServerConfiguration {
         ].filter { $0.1 != 0 }
         for (index, later) in ports.enumerated().dropFirst() {
             guard let earlier = ports[..<index].first(where: { $0.1 == later.1 }) else { continue }
-            throw invalid(
-                "\(earlier.0) and \(later.0) are both \(later.1); the ports must differ")
+            throw invalid("\(earlier.0) and \(later.0) are both \(later.1); the ports must differ")
         }
         if node.expectedNodes != nil, node.seeds.isEmpty, !isOwnSeed {
             throw invalid(

@@ -36,8 +36,7 @@ extension Client {
     ) -> GrepStream {
         var query = query
         query.cursor = cursor ?? query.cursor
-        return GrepStream(
-            client: self, query: query, timeout: timeout ?? configuration.grepTimeout)
+        return GrepStream(client: self, query: query, timeout: timeout ?? configuration.grepTimeout)
     }
 }
 

@@ -40,8 +40,7 @@ extension AtomicCommand {
         },
         .reads("hgetall", 2, "hash", "Returns all fields and values of a hash.") {
             (value, _, context) throws(CommandFailure) in
-            .map(
-                try fields(value, context).flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
+            .map(try fields(value, context).flatMap { [.bytes($0.name), .bytes($0.value ?? [])] })
         },
         .reads("hkeys", 2, "hash", "Returns all field names of a hash.") {
             (value, _, context) throws(CommandFailure) in
@@ -62,8 +61,7 @@ extension AtomicCommand {
         .reads("hstrlen", 3, "hash", "Returns the length of a hash field's value.") {
             (value, arguments, context) throws(CommandFailure) in
             let name = try arguments[1]
-            return .count(
-                try fields(value, context).first { $0.name == name }?.value?.count ?? 0)
+            return .count(try fields(value, context).first { $0.name == name }?.value?.count ?? 0)
         },
         .reads("hscan", -3, "hash", "Iterates over the fields and values of a hash.") {
             (value, arguments, context) throws(CommandFailure) in

@@ -104,8 +104,7 @@ extension AtomicCommand {
                 text: "ERR NX and XX, GT or LT options at the same time are not compatible")
         }
         if options.contains("GT"), options.contains("LT") {
-            throw CommandFailure(
-                text: "ERR GT and LT options at the same time are not compatible")
+            throw CommandFailure(text: "ERR GT and LT options at the same time are not compatible")
         }
         guard let stored = value else { return .flag(false) }
         // For GT and LT, a key without an expiry has an infinite time to live.

@@ -137,8 +137,7 @@ extension TransactionContext {
                 continue
             }
             guard let number = text.map({ AtomicCommand.parseDouble($0) }) ?? 0 else {
-                throw CommandFailure(
-                    text: "ERR One or more scores can't be converted into double")
+                throw CommandFailure(text: "ERR One or more scores can't be converted into double")
             }
             weighted.append((element, [], number))
         }

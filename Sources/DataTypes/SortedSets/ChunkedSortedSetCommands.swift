@@ -90,8 +90,7 @@ extension AtomicCommand {
             table.byScore.chunks[..<index].reduce(0) { $0 + $1.elements }
             + CollectionTextCodec.count(Array(text[..<start]))
         let isReversed = self.name == "zrevrank"
-        let rank = CommandReply.count(
-            isReversed ? table.byScore.elements - 1 - before : before)
+        let rank = CommandReply.count(isReversed ? table.byScore.elements - 1 - before : before)
         switch reply {
         case .integer: return rank
         case .array(let replies): return .array([rank] + replies.dropFirst())

@@ -28,16 +28,14 @@ struct ZAddArguments {
         isIncrement = isZincrby || options.contains("INCR")
         guard index < arguments.count, (arguments.count - index) % 2 == 0 else { throw .syntax }
         if options.contains("NX"), options.contains("XX") {
-            throw CommandFailure(
-                text: "ERR XX and NX options at the same time are not compatible")
+            throw CommandFailure(text: "ERR XX and NX options at the same time are not compatible")
         }
         if options.count > 1, options.intersection(["NX", "GT", "LT"]).count > 1 {
             throw CommandFailure(
                 text: "ERR GT, LT, and/or NX options at the same time are not compatible")
         }
         if options.contains("INCR"), arguments.count - index != 2 {
-            throw CommandFailure(
-                text: "ERR INCR option supports a single increment-element pair")
+            throw CommandFailure(text: "ERR INCR option supports a single increment-element pair")
         }
         for index in stride(from: index, to: arguments.count, by: 2) {
             let score = try AtomicCommand.score(arguments[index])

@@ -65,8 +65,7 @@ extension Record {
         write(version.origin, at: RecordLayout.origin, of: &record)
         guard let expiry else { return }
         let flags = UInt16(record[RecordLayout.flags]) | UInt16(record[RecordLayout.flags + 1]) << 8
-        precondition(
-            flags & RecordLayout.expires != 0, "the encoded record has no expiry field")
+        precondition(flags & RecordLayout.expires != 0, "the encoded record has no expiry field")
         let keyLength =
             Int(record[RecordLayout.keyLength]) | Int(record[RecordLayout.keyLength + 1]) << 8
         let expiryOffset = RecordLayout.headerSize + keyLength
@@ -78,9 +77,7 @@ extension Record {
             record[offset + index] = UInt8(truncatingIfNeeded: word >> (index * 8))
         }
     }
-}
 
-extension Record {
     /// Decodes a record that occupies all of `bytes`. Returns nil if any field is invalid. The
     /// checksum is not verified, because the enclosing frame has its own.
     ///

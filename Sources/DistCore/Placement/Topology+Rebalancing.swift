@@ -132,9 +132,7 @@ extension Topology {
         }
         return topology
     }
-}
 
-extension Topology {
     /// The number of replicas of each key when the current plan, if any, is complete.
     package var targetCopies: Int { targetOwners(of: Partition(number: 0)).count }
 }

@@ -34,8 +34,7 @@ extension Failure {
     ) {
         var message = "\(cause); \(outcome.clause)"
         if outcome == .unknown, let version { message += " (version \(version))" }
-        self.init(
-            code, message, isDefinite: outcome == .notApplied, version: version, epoch: epoch)
+        self.init(code, message, isDefinite: outcome == .notApplied, version: version, epoch: epoch)
     }
 
     /// The message without its final clause, which says whether the request was applied.

@@ -6,8 +6,7 @@ package enum Request: Hashable, Sendable {
     /// Writes a key. `retrying` repeats an attempt with an unknown outcome under its original
     /// version (rule W4). A retry succeeds only while no newer version is stored, and cannot use
     /// the expiration `.keep`.
-    case set(
-        Key, value: [UInt8], ContentType, Expiration, Consistency?, retrying: Version? = nil)
+    case set(Key, value: [UInt8], ContentType, Expiration, Consistency?, retrying: Version? = nil)
     case delete(Key, Consistency?, retrying: Version? = nil)
     /// Changes a key's expiry time without changing its value.
     case expire(Key, Expiration, Consistency?)

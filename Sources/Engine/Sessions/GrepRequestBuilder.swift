@@ -52,8 +52,7 @@ package struct GrepRequestBuilder {
         case (.bytes, .text(let text)), (.text, .text(let text)), (.keyVersion, .text(let text)):
             try set(option, Array(text.utf8))
         default:
-            throw GrepOptionError(
-                "\(option.name) must be \(option.jsonKind), got \(value.kind)")
+            throw GrepOptionError("\(option.name) must be \(option.jsonKind), got \(value.kind)")
         }
     }
 

@@ -159,9 +159,7 @@ extension Membership {
                 .implausible(
                     update.id, incarnation: update.state.incarnation, from: origin.address)))
     }
-}
 
-extension Membership {
     /// Handles an update about this node. A suspect, dead or left state at or above the node's
     /// current incarnation is refuted with a higher incarnation.
     private mutating func applyUpdateAboutSelf(

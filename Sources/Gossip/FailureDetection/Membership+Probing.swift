@@ -168,9 +168,7 @@ extension Membership {
         table.update(index) { $0.retry = retry }
         contactDeadMember(table.peers[index], into: &effects)
     }
-}
 
-extension Membership {
     /// Pings a dead member. A member known only from the stored topology (boot epoch 0) has nothing
     /// to refute. It is instead sent a request for its member table, starting at its own id, which
     /// introduces the two nodes to each other.

@@ -114,8 +114,7 @@ package struct CoordinatedGrep {
     mutating func receive(_ batch: GrepBatchMessage, from index: Int, now: Instant) {
         sources[index].isWaiting = false
         sources[index].batchesReceived += 1
-        sources[index].maxLatency = max(
-            sources[index].maxLatency, now - sources[index].requestedAt)
+        sources[index].maxLatency = max(sources[index].maxLatency, now - sources[index].requestedAt)
         sources[index].partitions.subtract(batch.skipped.partitions)
         if let key = batch.hits.lastKey { sources[index].lastKey = key }
         merger.append(batch.hits, from: index)

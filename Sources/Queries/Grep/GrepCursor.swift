@@ -49,8 +49,7 @@ package struct GrepCursor: Equatable {
             let key = reader.readUInt16Prefixed(), reader.remaining == 0
         else { throw Self.invalid }
         guard fingerprint == Self.fingerprint(of: query, cluster) else { throw Self.queryMismatch }
-        position = GrepPosition(
-            key: Key(Array(key)), line: line, matchingLines: matchingLines)
+        position = GrepPosition(key: Key(Array(key)), line: line, matchingLines: matchingLines)
         notBefore = time == 0 ? nil : WallTime(milliseconds: time)
     }
 

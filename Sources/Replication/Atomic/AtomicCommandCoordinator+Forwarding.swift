@@ -27,8 +27,7 @@ extension AtomicCommandCoordinator {
         guard let proposer else { return }
         // Any node may propose, so a command that is too large to forward is proposed here.
         guard proposer != context.id, ForwardCommandMessage.fitsInFrame(command, on: key) else {
-            let queued = QueuedCommand(
-                command: command, requester: requester, deadline: deadline)
+            let queued = QueuedCommand(command: command, requester: requester, deadline: deadline)
             return propose(queued, on: key, &context, &replica)
         }
         let pending = ForwardedCommand(

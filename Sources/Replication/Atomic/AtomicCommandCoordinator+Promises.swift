@@ -51,8 +51,7 @@ extension AtomicCommandCoordinator {
         let now = context.now.instant
         activeTransactions = activeTransactions.filter { now < $0.value.deadline }
         guard !replica.promises.isEmpty, context.isSoleOwner || context.time.isKnown else { return }
-        let overdue = replica.overduePromises(
-            since: now - context.timeouts.retry * 2, now: now)
+        let overdue = replica.overduePromises(since: now - context.timeouts.retry * 2, now: now)
         for transaction in overdue.transactions {
             resolveTransaction(transaction, &context, &replica)
         }

@@ -81,9 +81,7 @@ extension AtomicCommandCoordinator {
         }
         return reply
     }
-}
 
-extension AtomicCommandCoordinator {
     /// Returns the reply to a command that needs no Paxos round; nil if it needs one.
     package static func localReply(
         to command: AtomicCommand, on key: Key, _ context: inout NodeContext,

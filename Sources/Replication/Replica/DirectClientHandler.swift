@@ -174,9 +174,7 @@ extension NodeContext {
     /// The clock value sent to clients: the highest timestamp that this node has assigned or seen,
     /// or the current time if that is later.
     package var clockForClients: HybridTimestamp { max(clock.latest, HybridTimestamp(now.wall)) }
-}
 
-extension NodeContext {
     /// Answers a client's ping with this node's epoch, time and view of the members.
     package func appendPong(to output: inout IOBuffer) {
         let suspects = topology?.members.map(\.id).filter {

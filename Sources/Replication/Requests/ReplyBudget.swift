@@ -129,8 +129,7 @@ extension NodeContext {
     ) -> Bool {
         guard estimate.bytes >= ReplyBudget.minReplySize else { return true }
         guard canStartLargeRead || !work.mayWait else {
-            replies.budget.enqueue(
-                ReplyBudget.WaitingRead(work: work, id: id, since: now.instant))
+            replies.budget.enqueue(ReplyBudget.WaitingRead(work: work, id: id, since: now.instant))
             return false
         }
         replies.budget.reserve(estimate, for: id)

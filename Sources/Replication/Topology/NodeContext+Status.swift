@@ -8,8 +8,7 @@ extension NodeContext {
     package func memberStatuses(_ replica: borrowing LocalReplica) -> [MemberStatus] {
         var ids = Set(topology?.members.map(\.id) ?? [])
         // Omit dead nodes that are not part of the topology.
-        ids.formUnion(
-            gossip.members.filter { topology == nil || $0.liveness.isLive }.map(\.id))
+        ids.formUnion(gossip.members.filter { topology == nil || $0.liveness.isLive }.map(\.id))
         return ids.sorted().map { status(of: $0, replica) }
     }
 

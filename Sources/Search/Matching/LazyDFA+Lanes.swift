@@ -111,8 +111,7 @@ extension LazyDFA {
         let special = Int(matched)
         let (done, states) = unsafe table.withUnsafeBufferPointer { table in
             unsafe determinizer.utf8.classes.withUnsafeBufferPointer { classes in
-                unsafe Self.run(
-                    rounds, table, classes, lanes.pointers(bytes), lanes.state, special)
+                unsafe Self.run(rounds, table, classes, lanes.pointers(bytes), lanes.state, special)
             }
         }
         lanes.state = states

@@ -111,8 +111,7 @@ private final class DatagramBatchBuffer {
     }
 
     func slot(_ index: Int) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(
-            start: bytes + index * size, count: Int(datagrams[index].length))
+        UnsafeRawBufferPointer(start: bytes + index * size, count: Int(datagrams[index].length))
     }
 
     func fill(_ index: Int, with source: UnsafeRawBufferPointer, peer: SocketAddress) {

@@ -106,11 +106,9 @@ package struct PendingSubscribersQuery {
     private var reply: CommandReply {
         switch query {
         case .channels(let names):
-            .array(
-                names.flatMap { [Self.reply($0), .integer(Int64(counts[$0] ?? 0))] })
+            .array(names.flatMap { [Self.reply($0), .integer(Int64(counts[$0] ?? 0))] })
         case .matching:
-            .array(
-                counts.keys.sorted { $0.lexicographicallyPrecedes($1) }.map(Self.reply))
+            .array(counts.keys.sorted { $0.lexicographicallyPrecedes($1) }.map(Self.reply))
         case .patterns: .integer(Int64(counts.count))
         }
     }

@@ -20,8 +20,7 @@ package struct CrashExperiment {
 
     /// Crashes and restarts one random node at a time, at random points in the probe interval.
     private mutating func run(seed: UInt64) {
-        let cluster = GossipSimulator(
-            nodes, configuration: .lan, seed: seed, hasStreams: true)
+        let cluster = GossipSimulator(nodes, configuration: .lan, seed: seed, hasStreams: true)
         var random = SeededGenerator(seed: seed ^ 0x5eed)
         cluster.startFormed()
         cluster.run(for: .seconds(5))

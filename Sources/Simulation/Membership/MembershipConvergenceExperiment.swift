@@ -9,8 +9,7 @@ package enum MembershipConvergenceExperiment {
     package static func partition(
         nodes: Int, lasting time: Duration, seed: UInt64
     ) -> Duration? {
-        let cluster = GossipSimulator(
-            nodes, configuration: .lan, seed: seed, hasStreams: false)
+        let cluster = GossipSimulator(nodes, configuration: .lan, seed: seed, hasStreams: false)
         cluster.delay = 100_000...20_000_000
         cluster.loss = 0.01
         cluster.startFormed()
@@ -38,8 +37,7 @@ package enum MembershipConvergenceExperiment {
     /// instance listed as alive. Returns nil if that takes more than a minute or the agreement does
     /// not last.
     package static func massRestart(nodes: Int, seed: UInt64) -> Duration? {
-        let cluster = GossipSimulator(
-            nodes, configuration: .lan, seed: seed, hasStreams: false)
+        let cluster = GossipSimulator(nodes, configuration: .lan, seed: seed, hasStreams: false)
         cluster.loss = 0.02
         cluster.startFormed()
         cluster.retainAllMembers()
@@ -73,8 +71,7 @@ package enum MembershipConvergenceExperiment {
     /// contact since booting. Returns the time from healing the partition until all nodes have the
     /// same view, or nil after 30 s.
     package static func bootedApart(nodes: Int, seed: UInt64) -> Duration? {
-        let cluster = GossipSimulator(
-            nodes, configuration: .lan, seed: seed, hasStreams: false)
+        let cluster = GossipSimulator(nodes, configuration: .lan, seed: seed, hasStreams: false)
         cluster.groups = (0..<nodes).map { $0 * 2 / nodes }
         for index in 0..<nodes { cluster.start(index, remembering: cluster.topology()) }
         cluster.retainAllMembers()

@@ -31,8 +31,7 @@ extension Simulator {
     ) {
         guard process.links[peer]?.isConnectScheduled == false else { return }
         process.links[peer]?.isConnectScheduled = true
-        queue.add(
-            .connect(machine: machine.index, boot: machine.boot, peer: peer), at: now + delay)
+        queue.add(.connect(machine: machine.index, boot: machine.boot, peer: peer), at: now + delay)
     }
 
     func connect(_ index: Int, boot: Int, _ peer: NodeID) {

@@ -92,8 +92,7 @@ final class Simulator {
             skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1),
             allowsEviction: plan.evictingMemory != nil)
         clients = (0..<plan.clients + (plan.hasLedger ? 3 : 0)).map { SimulatedClient(number: $0) }
-        ledger = CoordinationWorkloads(
-            skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
+        ledger = CoordinationWorkloads(skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
         workload = KeyValueWorkload(plan)
         redis = RedisWorkload(plan)
         clusterOperator = SimulatedOperator(plan)

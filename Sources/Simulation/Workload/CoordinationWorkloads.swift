@@ -18,8 +18,7 @@ struct CoordinationWorkloads {
     var held: [Int: (number: Int, value: [UInt8])] = [:]
 
     init(skew: Duration) {
-        leases = LeaseChecker(
-            lifetime: Self.lifetime.wholeNanoseconds, skew: skew.wholeNanoseconds)
+        leases = LeaseChecker(lifetime: Self.lifetime.wholeNanoseconds, skew: skew.wholeNanoseconds)
     }
 
     static func owns(_ key: Key) -> Bool { key.bytes.starts(with: "ledger:".utf8) }

@@ -118,8 +118,7 @@ extension Simulator {
         at machine: SimulatedMachine,
         after delay: Duration = .zero, behind position: Int = 0
     ) {
-        send(
-            .request(request), purpose, of: client, at: machine, after: delay, behind: position)
+        send(.request(request), purpose, of: client, at: machine, after: delay, behind: position)
     }
 
     func send(
@@ -233,8 +232,7 @@ extension Simulator {
         clients[call.client].calls.remove(number)
         let isLate = Int.random(in: 0..<4, using: &random) == 0
         let delay = Int64.random(in: 0...(isLate ? 6_000 : 0), using: &random)
-        send(
-            request, call.purpose, of: call.client, at: machine, after: .milliseconds(delay))
+        send(request, call.purpose, of: call.client, at: machine, after: .milliseconds(delay))
         calls[calls.count - 1].isRetry = true
         return true
     }

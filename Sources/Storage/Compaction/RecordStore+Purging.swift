@@ -90,8 +90,7 @@ extension RecordStore {
         let record = segments.bases.record(address)
         if keyChanges.isActive { keyChanges.record(.removed, of: record, hash) }
         versionHistory.insert(versionOf: record)
-        partitions[hash.tableNumber].digest.remove(
-            key: record.key.bytes, version: record.version)
+        partitions[hash.tableNumber].digest.remove(key: record.key.bytes, version: record.version)
         removeFromCounters(record, hash.tableNumber)
         index.remove(slot, hash)
         retire(record, at: address)

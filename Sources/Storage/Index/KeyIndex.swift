@@ -42,8 +42,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     var pageBytes: Int { bytes - Self.emptyBytes }
 
     func hash(of key: UnsafeRawBufferPointer, _ partition: Partition) -> KeyHash {
-        KeyHash(
-            bits: KeyHash(key.bytes, partition: partition, seed: seed).bits & hashMask)
+        KeyHash(bits: KeyHash(key.bytes, partition: partition, seed: seed).bits & hashMask)
     }
 
     func hash(of record: RecordView) -> KeyHash { hash(of: record.key, record.partition) }

@@ -70,8 +70,7 @@ package final class MemorySegment: @unchecked Sendable {
     /// hold identical bytes at `offset`, so readers on any thread are unaffected. Returns false if
     /// the mapping fails.
     package func remap(to file: Int32, at offset: Int) -> Bool {
-        let address = mmap(
-            base, footprint, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset))
+        let address = mmap(base, footprint, PROT_READ, MAP_SHARED | MAP_FIXED, file, off_t(offset))
         guard address == base else { return false }
         // Values spilled to disk are accessed randomly, so disable readahead.
         madvise(base, footprint, MADV_RANDOM)

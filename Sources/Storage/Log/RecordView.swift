@@ -79,8 +79,7 @@ package struct RecordView {
     /// The value's bytes. If the value was spilled to disk, reading it blocks unless it is in the
     /// page cache.
     package var value: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(
-            start: fullRecordStart + valueStart, count: valueLength)
+        UnsafeRawBufferPointer(start: fullRecordStart + valueStart, count: valueLength)
     }
 
     /// The size of the full record in bytes, including its newline and padding.

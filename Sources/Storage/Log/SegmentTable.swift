@@ -135,8 +135,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
                 return true
             }
         }
-        bitmapBytes += states[number].dead.insert(
-            address.offset, capacity: states[number].capacity)
+        bitmapBytes += states[number].dead.insert(address.offset, capacity: states[number].capacity)
         return false
     }
 
@@ -148,8 +147,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             free(number)
             return true
         }
-        bitmapBytes += states[number].dead.insert(
-            address.offset, capacity: states[number].capacity)
+        bitmapBytes += states[number].dead.insert(address.offset, capacity: states[number].capacity)
         return false
     }
 

@@ -129,8 +129,7 @@ private struct SyncWaiter {
             }
             console.output.write(output)
         } else if isDone {
-            console.output.write(
-                "in sync: all earlier writes have reached all of their replicas\n")
+            console.output.write("in sync: all earlier writes have reached all of their replicas\n")
         } else {
             console.output.write("not in sync after \(timeout): \(progress)\n")
         }

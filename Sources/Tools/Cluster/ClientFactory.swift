@@ -99,8 +99,7 @@ extension CommandError {
     init(_ failure: Failure) {
         let message = failure.isDefinite ? failure.message : failure.indefinite.message
         let isUnreachable = failure.code == .disconnected || failure.code == .unreachable
-        self.init(
-            "\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)
+        self.init("\(failure.code.rawValue): \(message)", isUnreachable ? .unreachable : .failure)
     }
 }
 

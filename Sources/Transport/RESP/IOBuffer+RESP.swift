@@ -114,9 +114,7 @@ extension IOBuffer {
         appendArrayHeader(arguments.count)
         for argument in arguments { appendBulk(argument) }
     }
-}
 
-extension IOBuffer {
     private mutating func appendTypeHeader(_ type: UInt8, _ number: Int64) {
         let start = writer(reserving: 24)
         start[0] = type

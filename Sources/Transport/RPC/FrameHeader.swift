@@ -86,8 +86,7 @@ extension FrameHeader {
         requestID = word(8)
         epoch = word(16)
         clock = word(24)
-        deadline = UInt32(
-            littleEndian: bytes.loadUnaligned(fromByteOffset: 32, as: UInt32.self))
+        deadline = UInt32(littleEndian: bytes.loadUnaligned(fromByteOffset: 32, as: UInt32.self))
         trace = TraceContext(traceHigh: word(40), traceLow: word(48), span: word(56))
     }
 

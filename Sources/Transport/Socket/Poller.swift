@@ -56,15 +56,13 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     package func add(
         _ descriptor: Int32, token: UInt64, interest: PollInterest
     ) throws(SocketError) {
-        _ = try checked(
-            grepvine_poll_add(handle, descriptor, token, interest.rawValue), .poll)
+        _ = try checked(grepvine_poll_add(handle, descriptor, token, interest.rawValue), .poll)
     }
 
     package func modify(
         _ descriptor: Int32, token: UInt64, interest: PollInterest
     ) throws(SocketError) {
-        _ = try checked(
-            grepvine_poll_modify(handle, descriptor, token, interest.rawValue), .poll)
+        _ = try checked(grepvine_poll_modify(handle, descriptor, token, interest.rawValue), .poll)
     }
 
     /// Unregisters `descriptor`. Call before closing it.
@@ -77,8 +75,7 @@ package struct Poller: ~Copyable, @unchecked Sendable {
     /// the timeout is rounded up to a millisecond, which coalesces timers with nearby deadlines.
     package func wait(timeout: Duration?, isExact: Bool = false) throws(SocketError) -> Int {
         let nanoseconds = timeout.map { Self.nanoseconds($0, isExact: isExact) } ?? -1
-        let count = grepvine_poll_wait(
-            handle, events.baseAddress, Int32(events.count), nanoseconds)
+        let count = grepvine_poll_wait(handle, events.baseAddress, Int32(events.count), nanoseconds)
         return Int(try checked(count, .poll))
     }
 

@@ -59,8 +59,7 @@ enum GossipKeyLoader {
         let isKey =
             argument == "-" || argument.hasPrefix("@") || argument.text.map(SecretKey.init) != nil
         guard isKey else {
-            throw CommandError(
-                "`\(argument)` is neither a key ID (see `keyring list`) nor a key")
+            throw CommandError("`\(argument)` is neither a key ID (see `keyring list`) nor a key")
         }
         return try key(argument, console).id
     }

@@ -191,8 +191,7 @@ extension GeoSearch {
                 count = number
             case "ANY":
                 guard count != nil else {
-                    throw CommandFailure(
-                        text: "ERR the ANY argument requires COUNT argument")
+                    throw CommandFailure(text: "ERR the ANY argument requires COUNT argument")
                 }
                 isAny = true
             case "STORE" where mayStore, "STOREDIST" where mayStore:

@@ -171,8 +171,7 @@ extension AtomicCommand {
         }
         let (offset, overflow) = (Int64(decimal: Array(argument.dropFirst())) ?? -1)
             .multipliedReportingOverflow(by: Int64(type.width))
-        return try bitOffset(
-            Array(String(overflow ? -1 : offset).utf8), context, width: type.width)
+        return try bitOffset(Array(String(overflow ? -1 : offset).utf8), context, width: type.width)
     }
 }
 

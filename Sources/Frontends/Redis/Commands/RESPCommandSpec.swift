@@ -74,8 +74,7 @@ struct RESPCommandSpec: Sendable {
         }
     }()
 
-    private static let byName = Dictionary(
-        uniqueKeysWithValues: table.map { ($0.name, $0) })
+    private static let byName = Dictionary(uniqueKeysWithValues: table.map { ($0.name, $0) })
 
     /// Returns the table index of a command. The command must exist.
     static func number(of name: String) -> Int { byName[name]?.number ?? 0 }

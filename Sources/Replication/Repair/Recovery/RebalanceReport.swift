@@ -83,8 +83,7 @@ extension RebalanceReport {
         (epoch, settingsVersion) = (context.epoch, context.topology?.settings.version ?? 0)
         (copied, caughtUp) = (replica.moves.copied, replica.moves.caughtUp)
         if replica.recoveringCount > 0 {
-            recovering = PartitionSet(
-                Partition.all.filter { replica.partitions.isRecovering($0) })
+            recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })
         }
         dataBytes = replica.store.dataBytes
         if context.limits.eviction == .noeviction {

@@ -340,7 +340,6 @@ extension UnsafeRawBufferPointer {
     }
 
     package func version(at offset: Int) -> Version {
-        Version(
-            clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
+        Version(clock: HybridTimestamp(rawValue: word(at: offset)), origin: word(at: offset + 8))
     }
 }
