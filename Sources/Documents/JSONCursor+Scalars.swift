@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// The values of strings and numbers that the cursor has moved past, and thereby checked.
 extension JSONCursor {
     /// Compares the unescaped content of a string with `other`, byte by byte. The result is

@@ -1,5 +1,3 @@
-package import GrepvineJSON
-
 /// A JSONPath predicate on one document: tests whether a path exists, or whether its value
 /// satisfies a comparison. Examples: `$.user.name`, `$.items[0]`, `$.items[*].price > 10`,
 /// `$..level == "error"`.

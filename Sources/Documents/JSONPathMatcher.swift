@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// Evaluates several `JSONPath`s against a document in one pass, without building a tree.
 ///
 /// A path of `n` steps has `n + 1` states: one before each step, and a final one. Each value of the

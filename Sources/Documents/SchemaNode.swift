@@ -1,5 +1,3 @@
-import GrepvineJSON
-
 /// One schema or subschema in compiled form.
 struct SchemaNode: Sendable {
     /// A set of the names that `type` accepts.

@@ -6,19 +6,9 @@ import GrepvineStorage
 /// starts a request only while the node has capacity, and no faster than its client reads the
 /// replies.
 extension Node {
-    /// Whether front ends may start more requests. The thresholds are below the hard limits on
-    /// pending requests and on a peer's outbox (rule W6), because a request uses more memory as it
-    /// progresses.
+    /// Whether front ends may start more requests.
     package var canAcceptRequests: Bool {
-        guard !isHoldingRequests else { return false }
-        let limits = context.limits
-        let pending = reads.count + writes.count + atomicCommands.count
-        let read =
-            reads.bytesHeld + context.replies.pendingBytes(hasEffects: !context.effects.isEmpty)
-        let written =
-            writes.generalPath.awaitedBytes + writes.fastPath.bytes + context.replies.order.bytes
-        return pending < limits.maxPendingOperations / 2 && read < limits.maxPendingBytes / 4
-            && written < limits.maxPeerOutputBytes / 2
+        !isHoldingRequests && context.hasCapacity(reads, writes, atomicCommands)
     }
 
     /// Estimated bytes that a read will return.

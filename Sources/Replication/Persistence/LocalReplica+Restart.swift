@@ -48,3 +48,14 @@ extension NodeContext {
         self.log(.warning, "recovery-requested", ["hint": .text(hint)])
     }
 }
+
+extension NodeContext {
+    /// An upper bound on the timestamps of a previous boot that left no intact log.
+    var latestClockOfPreviousBoot: HybridTimestamp {
+        guard self.time.isKnown else { return HybridTimestamp(rawValue: .max) }
+        // `now` may still come from a local clock that was just found to be wrong.
+        var time = self.time
+        let present = max(time.corrected(now).wall, clock.latest.wall)
+        return HybridTimestamp(present + VersionClock.tolerance)
+    }
+}

@@ -50,9 +50,7 @@ extension LocalReplica {
         _ record: RecordView, _ hash: KeyHash, expected: Version?, ballot: Version?,
         admission: WriteAdmission = .ordinary, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
-        guard context.isOwner(of: hash.partition) else {
-            return .notOwner(epoch: context.topology?.epoch ?? 0)
-        }
+        guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
         if horizons.rejects(record.clock, in: hash.partition),
             store.find(record.key, hash)?.version != record.version,
             context.configuration.plantedBug != .replayAfterPurge
@@ -414,13 +412,7 @@ extension LocalReplica {
     mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
         if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
         persistence.lacksHistory = !context.time.isKnown
-        guard context.time.isKnown else {
-            return startHistory(after: HybridTimestamp(rawValue: .max))
-        }
-        // `context.now` may still come from a local clock that was just found to be wrong.
-        var time = context.time
-        let present = max(time.corrected(context.now).wall, context.clock.latest.wall)
-        startHistory(after: HybridTimestamp(present + VersionClock.tolerance))
+        startHistory(after: context.latestClockOfPreviousBoot)
     }
 
     /// Starts two histories that other nodes may query: the versions that were overwritten here,

@@ -55,4 +55,17 @@ extension NodeContext {
             "version \(version) is more than \(VersionClock.tolerance) ahead of this node's clock; "
                 + "nothing was written")
     }
+
+    /// Whether the pending requests leave room for more. The thresholds are below the hard limits
+    /// on them and on a peer's outbox (rule W6), because a request grows as it progresses.
+    package func hasCapacity(
+        _ reads: borrowing ReadPath, _ writes: borrowing WritePath,
+        _ atomicCommands: borrowing AtomicCommandCoordinator
+    ) -> Bool {
+        let pending = reads.count + writes.count + atomicCommands.count
+        let read = reads.bytesHeld + replies.pendingBytes(hasEffects: !effects.isEmpty)
+        let written = writes.generalPath.awaitedBytes + writes.fastPath.bytes + replies.order.bytes
+        return pending < limits.maxPendingOperations / 2 && read < limits.maxPendingBytes / 4
+            && written < limits.maxPeerOutputBytes / 2
+    }
 }

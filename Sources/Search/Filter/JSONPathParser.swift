@@ -1,5 +1,4 @@
 import GrepvineDocuments
-import GrepvineJSON
 
 /// Parses the syntax of `JSONPath` predicates.
 struct JSONPathParser {
