@@ -23,8 +23,10 @@ package enum TextTable {
 
     /// Returns the number of characters in the longest cell of each column.
     package static func widths(_ rows: [[String]]) -> [Int] {
-        (0..<(rows.map(\.count).max() ?? 0)).map { column in
-            rows.map { column < $0.count ? $0[column].count : 0 }.max() ?? 0
+        let columns: Int = rows.map(\.count).max() ?? 0
+        return (0..<columns).map { (column: Int) -> Int in
+            let cells: [String] = rows.compactMap { $0.dropFirst(column).first }
+            return cells.map(\.count).max() ?? 0
         }
     }
 }
