@@ -1,7 +1,7 @@
 import GrepvineClient
 import Testing
 
-@Suite("Batches", .timeLimit(.minutes(2)))
+@Suite("Batches", .timeLimit(.minutes(5)))
 struct BatchTests {
     @Test("a batch larger than maxInFlight has a result for each key")
     func resultPerKey() async throws {

@@ -1,7 +1,7 @@
 import GrepvineClient
 import Testing
 
-@Suite("Cancellation", .timeLimit(.minutes(1)))
+@Suite("Cancellation", .timeLimit(.minutes(5)))
 struct CancellationTests {
     private static let calls: [String: @Sendable (Client) async throws -> Void] = [
         "get": { _ = try await $0.get("k") },

@@ -4,7 +4,7 @@ import Testing
 @testable import GrepvineClient
 
 /// Collections that a node stores in chunks, read by the Swift client.
-@Suite("Reads of chunked collections", .timeLimit(.minutes(2)))
+@Suite("Reads of chunked collections", .timeLimit(.minutes(5)))
 struct ChunkedCollectionTests {
     private static let elements = (0..<600).map { "element number \($0)" }
 

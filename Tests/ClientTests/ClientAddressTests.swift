@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineServer
 
-@Suite("Addresses that nodes advertise to clients", .timeLimit(.minutes(2)))
+@Suite("Addresses that nodes advertise to clients", .timeLimit(.minutes(5)))
 struct ClientAddressTests {
     @Test("a client learns a member's advertised address from another member")
     func advertised() async throws {

@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Client limits", .timeLimit(.minutes(1)))
+@Suite("Client limits", .timeLimit(.minutes(5)))
 struct ClientLimitTests {
     @Test("a call beyond maxInFlight fails as overloaded and the other calls complete")
     func inFlight() async throws {

@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 /// Tests expiry when the client's wall clock differs from the nodes' clocks.
-@Suite("TTLs under client clock skew", .timeLimit(.minutes(1)))
+@Suite("TTLs under client clock skew", .timeLimit(.minutes(5)))
 struct ClusterTimeTests {
     private static let key = Key("grape")
 

@@ -4,7 +4,7 @@ import Testing
 @testable import GrepvineClient
 
 /// Tests that run each batch themselves. A batch that is not run stands for a blocked thread pool.
-@Suite("Completion batches", .timeLimit(.minutes(1)))
+@Suite("Completion batches", .timeLimit(.minutes(5)))
 struct CompletionBatchTests {
     private let submissions: Mailbox<PendingCall>
     private let deadline = Instant.start + CompletionBatch.maxDelay

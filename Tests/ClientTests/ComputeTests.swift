@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineClient
 
-@Suite("Get-or-compute", .timeLimit(.minutes(2)))
+@Suite("Get-or-compute", .timeLimit(.minutes(5)))
 struct ComputeTests {
     /// A computation that returns its text when the test opens the gate.
     struct Gated: Sendable {

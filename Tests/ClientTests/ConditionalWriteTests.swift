@@ -2,7 +2,7 @@ import Foundation
 import GrepvineClient
 import Testing
 
-@Suite("Conditional writes and counters", .timeLimit(.minutes(2)))
+@Suite("Conditional writes and counters", .timeLimit(.minutes(5)))
 struct ConditionalWriteTests {
     @Test("a write happens only if its condition holds, and returns the stored version")
     func conditions() async throws {

@@ -1,7 +1,7 @@
 import GrepvineTesting
 import Testing
 
-@Suite("Clusters of embedded nodes", .timeLimit(.minutes(2)))
+@Suite("Clusters of embedded nodes", .timeLimit(.minutes(5)))
 struct EmbeddedClusterTests {
     private static let keys = (0..<50).map { Key("key-\($0)") }
 

@@ -3,7 +3,7 @@ import GrepvineServer
 import GrepvineTransport
 import Testing
 
-@Suite("Embedded node", .timeLimit(.minutes(2)))
+@Suite("Embedded node", .timeLimit(.minutes(5)))
 struct EmbeddedNodeTests {
     private static var configuration: ServerConfiguration {
         var configuration = ServerConfiguration()

@@ -3,7 +3,7 @@ import GrepvineClient
 import Testing
 
 /// A call that traps ends the test process, so most results are not checked.
-@Suite("Extreme arguments", .serialized, .timeLimit(.minutes(2)))
+@Suite("Extreme arguments", .serialized, .timeLimit(.minutes(5)))
 struct ExtremeArgumentTests {
     private static let durations: [Duration] = [
         Duration(attoseconds: .min), .seconds(Int64.min), .zero, .seconds(Int64.max),

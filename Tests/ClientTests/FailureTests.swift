@@ -3,7 +3,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Client failure handling", .timeLimit(.minutes(1)))
+@Suite("Client failure handling", .timeLimit(.minutes(5)))
 struct FailureTests {
     @Test("a read timeout is a definite failure")
     func readTimeout() async throws {

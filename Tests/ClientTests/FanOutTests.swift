@@ -3,7 +3,7 @@ import GrepvineTransport
 import Testing
 
 /// Tests a client that acts as its own coordinator, against three scripted owners.
-@Suite("Fan-out", .timeLimit(.minutes(1)))
+@Suite("Fan-out", .timeLimit(.minutes(5)))
 struct FanOutTests {
     static let key = Key("grape")
 

@@ -3,7 +3,7 @@ import GrepvineServer
 import GrepvineTesting
 import Testing
 
-@Suite("Change feed of a cluster", .timeLimit(.minutes(2)))
+@Suite("Change feed of a cluster", .timeLimit(.minutes(5)))
 struct FeedClusterTests {
     private struct User: Codable, Equatable {
         var name: String

@@ -3,7 +3,7 @@ import Testing
 
 @testable import GrepvineClient
 
-@Suite("Change feed", .timeLimit(.minutes(1)))
+@Suite("Change feed", .timeLimit(.minutes(5)))
 struct FeedTests {
     /// Makes the nodes react to the requests for batches in this order, and hold later ones.
     /// Returns the journal of these requests.

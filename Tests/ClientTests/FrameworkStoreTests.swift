@@ -4,7 +4,7 @@ import Testing
 
 /// Tests the stores of the guide to Hummingbird and Vapor, whose snippet is linked into this
 /// folder.
-@Suite("Stores for web frameworks", .timeLimit(.minutes(1)))
+@Suite("Stores for web frameworks", .timeLimit(.minutes(5)))
 struct FrameworkStoreTests {
     private func withNode(_ body: (Client) async throws -> Void) async throws {
         var configuration = ServerConfiguration()

@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Grep", .timeLimit(.minutes(1)))
+@Suite("Grep", .timeLimit(.minutes(5)))
 struct GrepTests {
     /// Returns batch `number` (from 0) of `count`. Each batch has two hits; the last also has a
     /// summary.

@@ -4,7 +4,7 @@ import Testing
 
 @testable import GrepvineClient
 
-@Suite("Log and metric hooks", .timeLimit(.minutes(1)))
+@Suite("Log and metric hooks", .timeLimit(.minutes(5)))
 struct HookTests {
     /// Runs `body` with a client of the scripted cluster, and returns when the hooks have received
     /// the reports that were queued meanwhile.

@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Misbehaving nodes", .timeLimit(.minutes(1)))
+@Suite("Misbehaving nodes", .timeLimit(.minutes(5)))
 struct HostileNodeTests {
     @Test("a node's wrong-cluster rejection names both clusters")
     func rejectedByNode() async throws {

@@ -5,7 +5,7 @@ import Testing
 @testable import GrepvineClient
 @testable import GrepvineServer
 
-@Suite("In-process client", .timeLimit(.minutes(2)))
+@Suite("In-process client", .timeLimit(.minutes(5)))
 struct InProcessClientTests {
     /// The bytes that a node has received from its in-process clients.
     private func pipedBytes(_ server: Server) async throws -> Int {

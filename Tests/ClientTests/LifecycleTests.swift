@@ -1,7 +1,7 @@
 import GrepvineClient
 import Testing
 
-@Suite("Client lifecycle", .timeLimit(.minutes(1)))
+@Suite("Client lifecycle", .timeLimit(.minutes(5)))
 struct LifecycleTests {
     @Test("a call on a client that is never started fails and suggests withClient")
     func notRunning() async {

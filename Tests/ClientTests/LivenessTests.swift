@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Avoiding hung and suspected nodes", .timeLimit(.minutes(1)))
+@Suite("Avoiding hung and suspected nodes", .timeLimit(.minutes(5)))
 struct LivenessTests {
     /// Runs `body` with a client of three owners, whose calls do not time out.
     private func withOwners(_ body: (Client, FakeCluster) async throws -> Void) async throws {

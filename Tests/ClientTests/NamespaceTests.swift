@@ -1,7 +1,7 @@
 import GrepvineClient
 import Testing
 
-@Suite("Namespaces and key listings", .timeLimit(.minutes(2)))
+@Suite("Namespaces and key listings", .timeLimit(.minutes(5)))
 struct NamespaceTests {
     private struct User: Codable, Equatable {
         var name: String

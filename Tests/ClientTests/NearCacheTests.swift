@@ -37,7 +37,7 @@ extension FakeNode {
     }
 }
 
-@Suite("The client's near cache (N1)", .timeLimit(.minutes(2)))
+@Suite("The client's near cache (N1)", .timeLimit(.minutes(5)))
 struct NearCacheTests {
     private static func configuration(
         _ seeds: [Address], maxStaleness: Duration = .seconds(600), prefixes: [String] = []

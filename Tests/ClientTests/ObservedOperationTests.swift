@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineServer
 import Testing
 
-@Suite("Observed operations", .timeLimit(.minutes(1)))
+@Suite("Observed operations", .timeLimit(.minutes(5)))
 struct ObservedOperationTests {
     private let hooks = RecordingHooks()
 

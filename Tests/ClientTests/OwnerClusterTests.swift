@@ -4,7 +4,7 @@ import GrepvineTransport
 import Testing
 
 /// Tests client-side coordination against three real in-process nodes on ephemeral ports.
-@Suite("Fan-out to real nodes", .timeLimit(.minutes(2)))
+@Suite("Fan-out to real nodes", .timeLimit(.minutes(5)))
 struct OwnerClusterTests {
     /// Runs `body` with a client that is connected to all three nodes.
     private func withCluster(

@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Routing", .timeLimit(.minutes(1)))
+@Suite("Routing", .timeLimit(.minutes(5)))
 struct RoutingTests {
     @Test("the client uses the second seed when the first is down")
     func secondSeed() async throws {

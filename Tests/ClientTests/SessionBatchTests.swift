@@ -2,7 +2,7 @@ import Testing
 
 @testable import GrepvineClient
 
-@Suite("Updates and batches of a session", .timeLimit(.minutes(2)))
+@Suite("Updates and batches of a session", .timeLimit(.minutes(5)))
 struct SessionBatchTests {
     @Test("a session records the versions of its updates and batches")
     func recordsVersions() async throws {

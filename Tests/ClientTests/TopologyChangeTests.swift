@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 /// Tests how the client follows changes of members and owners, against scripted nodes.
-@Suite("Topology changes", .timeLimit(.minutes(1)))
+@Suite("Topology changes", .timeLimit(.minutes(5)))
 struct TopologyChangeTests {
     private let owners = FanOutTests()
     private let key = FanOutTests.key

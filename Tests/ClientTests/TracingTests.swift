@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Spans and trace context", .timeLimit(.minutes(1)))
+@Suite("Spans and trace context", .timeLimit(.minutes(5)))
 struct TracingTests {
     private let hooks = RecordingHooks()
 

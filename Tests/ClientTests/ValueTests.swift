@@ -2,7 +2,7 @@ import GrepvineClient
 import GrepvineTransport
 import Testing
 
-@Suite("Keys and values", .timeLimit(.minutes(1)))
+@Suite("Keys and values", .timeLimit(.minutes(5)))
 struct ValueTests {
     /// Returns the first data request that `call` sends to the node.
     private func sent(

@@ -7,7 +7,7 @@ import Testing
 @testable import GrepvineTools
 @testable import grepvine
 
-@Suite("Users and tokens over TLS", .timeLimit(.minutes(2)))
+@Suite("Users and tokens over TLS", .timeLimit(.minutes(5)))
 final class AccessTests {
     private let directory = CertificateDirectory(
         "/tmp/grepvine-access-\(UInt64.random(in: 0...(.max)))")

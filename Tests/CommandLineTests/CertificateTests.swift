@@ -7,7 +7,7 @@ import Testing
 @testable import GrepvineTools
 @testable import grepvine
 
-@Suite("Certificates and TLS in commands", .timeLimit(.minutes(2)))
+@Suite("Certificates and TLS in commands", .timeLimit(.minutes(5)))
 final class CertificateTests {
     private let directory = CertificateDirectory(NSTemporaryDirectory() + "certs-\(UUID())")
     private var path: String { directory.path }

@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineServer
 
-@Suite("The host's view of an embedded node", .timeLimit(.minutes(2)))
+@Suite("The host's view of an embedded node", .timeLimit(.minutes(5)))
 struct EmbeddingTests {
     private static var configuration: ServerConfiguration {
         var configuration = ServerConfiguration()

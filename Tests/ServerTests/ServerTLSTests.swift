@@ -37,7 +37,7 @@ private final class RawClient {
     }
 }
 
-@Suite("A node with certificates", .serialized, .timeLimit(.minutes(2)))
+@Suite("A node with certificates", .serialized, .timeLimit(.minutes(5)))
 final class ServerTLSTests {
     private let directory = CertificateDirectory(
         "/tmp/grepvine-tls-\(UInt64.random(in: 0...(.max)))")

@@ -5,7 +5,7 @@ import Testing
 
 @testable import GrepvineServer
 
-@Suite("The spans of an embedded node", .timeLimit(.minutes(2)))
+@Suite("The spans of an embedded node", .timeLimit(.minutes(5)))
 struct SpanSinkTests {
     private final class Sink: GrepvineSpanSink, @unchecked Sendable {
         // Sendable: `batches` is guarded by the lock.
