@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the release archive, the Debian package and their checksums (docs/releasing.md).
+# Builds the release archive, the Debian package and their checksums (docs/internals/releasing.md).
 #   Scripts/dist.sh PRODUCTS OUTPUT    PRODUCTS is the directory in which SwiftPM built grepvine
 # Nothing is compiled: the objects of that build are linked again with the static Swift runtime.
 set -euo pipefail

@@ -1,4 +1,4 @@
-"""Fixtures of all system tests. See docs/testing.md."""
+"""Fixtures of all system tests. See docs/internals/testing.md."""
 
 import contextlib
 import os

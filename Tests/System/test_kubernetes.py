@@ -1,7 +1,7 @@
 """Checks deploy/kubernetes against the schemas, and runs its containers in network namespaces.
 
 No Kubernetes takes part: kubernetes/ imitates the kubelet, the controllers and cluster DNS.
-See docs/kubernetes.md.
+See docs/operations/kubernetes.md.
 """
 
 import base64

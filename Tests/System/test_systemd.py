@@ -1,4 +1,4 @@
-"""Follows docs/deployment.md on hosts that boot systemd, and then makes the service fail."""
+"""Follows docs/operations/deployment.md on hosts that boot systemd, then makes the service fail."""
 
 import ctypes
 import json

@@ -1,4 +1,4 @@
-"""A rolling upgrade of three nodes under load, as docs/upgrades.md describes it."""
+"""A rolling upgrade of three nodes under load, as docs/operations/upgrades.md describes it."""
 
 import os
 import random

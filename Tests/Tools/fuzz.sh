@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs fuzz targets with the executable that `make fuzz` builds (docs/testing.md).
+# Runs fuzz targets with the executable that `make fuzz` builds (docs/internals/testing.md).
 # Usage: fuzz.sh EXECUTABLE DIRECTORY TARGET…
 # DIRECTORY/TARGET keeps the corpus, the log and the input of each finding.
 set -euo pipefail

@@ -106,7 +106,7 @@ def member_schema(rules, name):
 
 
 def normal(rules, item):
-    """The normalisation that docs/prefix-rules.md describes."""
+    """The normalisation that docs/guides/prefix-rules.md describes."""
     if not isinstance(rules, dict):
         return item
     if isinstance(item, str):

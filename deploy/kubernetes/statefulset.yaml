@@ -1,4 +1,5 @@
-# The nodes of a Grepvine cluster. docs/kubernetes.md explains the Secrets that they need.
+# The nodes of a Grepvine cluster. docs/operations/kubernetes.md explains the Secrets that they
+# need.
 #
 # To grow the cluster, raise `replicas`. To shrink it, run `grepvine leave` for the pods with the
 # highest ordinals, and only then lower `replicas`.

@@ -19,7 +19,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: Prometheus cannot scrape any node of cluster c.
-              runbook_url: docs/troubleshooting.md#grepvineclusterdown
+              runbook_url: docs/operations/troubleshooting.md#grepvineclusterdown
 
   - interval: 1m
     input_series:
@@ -37,7 +37,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a, job: grepvine}
             exp_annotations:
               summary: Prometheus cannot scrape a.
-              runbook_url: docs/troubleshooting.md#grepvinenodedown
+              runbook_url: docs/operations/troubleshooting.md#grepvinenodedown
 
   - interval: 1m
     input_series:
@@ -51,7 +51,7 @@ tests:
           - exp_labels: {severity: warning, job: grepvine}
             exp_annotations:
               summary: Prometheus has no target in the job grepvine.
-              runbook_url: docs/troubleshooting.md#grepvinetargetsmissing
+              runbook_url: docs/operations/troubleshooting.md#grepvinetargetsmissing
 
   - interval: 1m
     input_series:
@@ -69,7 +69,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, member: n3}
             exp_annotations:
               summary: Member n3 is unreachable from 2 of the nodes.
-              runbook_url: docs/troubleshooting.md#grepvinememberunreachable
+              runbook_url: docs/operations/troubleshooting.md#grepvinememberunreachable
 
   - interval: 1m
     input_series:
@@ -85,7 +85,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: 300 partitions of cluster c have no quorum.
-              runbook_url: docs/troubleshooting.md#grepvinepartitionsunavailable
+              runbook_url: docs/operations/troubleshooting.md#grepvinepartitionsunavailable
 
   - interval: 1m
     input_series:
@@ -101,7 +101,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: 768 partitions of cluster c lack a replica.
-              runbook_url: docs/troubleshooting.md#grepvinepartitionsunderreplicated
+              runbook_url: docs/operations/troubleshooting.md#grepvinepartitionsunderreplicated
 
   - interval: 1m
     input_series:
@@ -117,7 +117,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a is running but not ready.
-              runbook_url: docs/troubleshooting.md#grepvinenodenotready
+              runbook_url: docs/operations/troubleshooting.md#grepvinenodenotready
 
   - interval: 1m
     input_series:
@@ -143,7 +143,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a reports a problem; run grepvine status.
-              runbook_url: docs/troubleshooting.md#grepvinenodeunhealthy
+              runbook_url: docs/operations/troubleshooting.md#grepvinenodeunhealthy
 
   - interval: 1m
     input_series:
@@ -157,7 +157,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a, job: grepvine}
             exp_annotations:
               summary: a has restarted 3 times in 30 minutes.
-              runbook_url: docs/troubleshooting.md#grepvinenoderestarting
+              runbook_url: docs/operations/troubleshooting.md#grepvinenoderestarting
 
   - interval: 1m
     input_series:
@@ -175,7 +175,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: The nodes of cluster c form 2 separate clusters.
-              runbook_url: docs/troubleshooting.md#grepvinesplitcluster
+              runbook_url: docs/operations/troubleshooting.md#grepvinesplitcluster
 
   - interval: 1m
     input_series:
@@ -191,7 +191,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: The members, settings and users of cluster c cannot change.
-              runbook_url: docs/troubleshooting.md#grepvinecouncilmajoritylost
+              runbook_url: docs/operations/troubleshooting.md#grepvinecouncilmajoritylost
 
   - interval: 1m
     input_series:
@@ -207,7 +207,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: The rebalance of cluster c has stopped with 400 moves left.
-              runbook_url: docs/troubleshooting.md#grepvinerebalancestalled
+              runbook_url: docs/operations/troubleshooting.md#grepvinerebalancestalled
 
   - interval: 1m
     input_series:
@@ -223,7 +223,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, member: n1}
             exp_annotations:
               summary: The clock of n1 is off by 2s.
-              runbook_url: docs/troubleshooting.md#grepvineclockskew
+              runbook_url: docs/operations/troubleshooting.md#grepvineclockskew
 
   - interval: 1m
     input_series:
@@ -243,7 +243,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: The nodes of cluster c run 2 different builds.
-              runbook_url: docs/troubleshooting.md#grepvinemixedversions
+              runbook_url: docs/operations/troubleshooting.md#grepvinemixedversions
 
   - interval: 1m
     input_series:
@@ -261,7 +261,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c}
             exp_annotations:
               summary: 5% of the requests to cluster c fail.
-              runbook_url: docs/troubleshooting.md#grepvinerequesterrors
+              runbook_url: docs/operations/troubleshooting.md#grepvinerequesterrors
 
   - interval: 1m
     input_series:
@@ -291,7 +291,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: 1 % of the reads and writes on a take more than 250 ms.
-              runbook_url: docs/troubleshooting.md#grepvineslowrequests
+              runbook_url: docs/operations/troubleshooting.md#grepvineslowrequests
 
   - interval: 1m
     input_series:
@@ -307,7 +307,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a rejects connections.
-              runbook_url: docs/troubleshooting.md#grepvineconnectionsrejected
+              runbook_url: docs/operations/troubleshooting.md#grepvineconnectionsrejected
 
   - interval: 1m
     input_series:
@@ -325,7 +325,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: More than 5 % of the greps in cluster c have incomplete results.
-              runbook_url: docs/troubleshooting.md#grepvinegrepsincomplete
+              runbook_url: docs/operations/troubleshooting.md#grepvinegrepsincomplete
 
   - interval: 1m
     input_series:
@@ -341,7 +341,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: Cluster c has rejected ingested documents.
-              runbook_url: docs/troubleshooting.md#grepvineingestrejections
+              runbook_url: docs/operations/troubleshooting.md#grepvineingestrejections
 
   - interval: 1m
     input_series:
@@ -355,7 +355,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c}
             exp_annotations:
               summary: Cluster c has refused ingest requests.
-              runbook_url: docs/troubleshooting.md#grepvineingestrefused
+              runbook_url: docs/operations/troubleshooting.md#grepvineingestrefused
 
   - interval: 1m
     input_series:
@@ -371,7 +371,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, peer: n3}
             exp_annotations:
               summary: n3 lacks writes that are 16m 0s old.
-              runbook_url: docs/troubleshooting.md#grepvinereplicalag
+              runbook_url: docs/operations/troubleshooting.md#grepvinereplicalag
 
   - interval: 1m
     input_series:
@@ -387,7 +387,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: 7 partitions on a differ from other replicas.
-              runbook_url: docs/troubleshooting.md#grepvinerepairstalled
+              runbook_url: docs/operations/troubleshooting.md#grepvinerepairstalled
 
   - interval: 1m
     input_series:
@@ -403,7 +403,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has tombstones that are more than an hour old.
-              runbook_url: docs/troubleshooting.md#grepvinetombstonesnotpurged
+              runbook_url: docs/operations/troubleshooting.md#grepvinetombstonesnotpurged
 
   - interval: 1m
     input_series:
@@ -419,7 +419,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has found corrupt records.
-              runbook_url: docs/troubleshooting.md#grepvinecorruptrecords
+              runbook_url: docs/operations/troubleshooting.md#grepvinecorruptrecords
 
   - interval: 1m
     input_series:
@@ -433,7 +433,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has seen two values with the same version.
-              runbook_url: docs/troubleshooting.md#grepvineversionreused
+              runbook_url: docs/operations/troubleshooting.md#grepvineversionreused
 
   - interval: 1m
     input_series:
@@ -449,7 +449,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: a}
             exp_annotations:
               summary: a rejects writes because its memory is full.
-              runbook_url: docs/troubleshooting.md#grepvinememoryfull
+              runbook_url: docs/operations/troubleshooting.md#grepvinememoryfull
 
   - interval: 1m
     input_series:
@@ -481,7 +481,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has used 90% of its memory.
-              runbook_url: docs/troubleshooting.md#grepvinememorynearlyfull
+              runbook_url: docs/operations/troubleshooting.md#grepvinememorynearlyfull
 
   - interval: 1m
     input_series:
@@ -497,7 +497,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: a}
             exp_annotations:
               summary: a rejects writes because its disk is full.
-              runbook_url: docs/troubleshooting.md#grepvinediskfull
+              runbook_url: docs/operations/troubleshooting.md#grepvinediskfull
 
   - interval: 1m
     input_series:
@@ -517,7 +517,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a has 1GiB of disk space left.
-              runbook_url: docs/troubleshooting.md#grepvinediskspacelow
+              runbook_url: docs/operations/troubleshooting.md#grepvinediskspacelow
 
   - interval: 1m
     input_series:
@@ -541,7 +541,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: 1 % of the disk syncs on a take more than 500 ms.
-              runbook_url: docs/troubleshooting.md#grepvineslowdisk
+              runbook_url: docs/operations/troubleshooting.md#grepvineslowdisk
 
   - interval: 1m
     input_series:
@@ -557,7 +557,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: The certificate of a expires in less than 21 days.
-              runbook_url: docs/troubleshooting.md#grepvinecertificateexpiring
+              runbook_url: docs/operations/troubleshooting.md#grepvinecertificateexpiring
 
   - interval: 1m
     input_series:
@@ -573,7 +573,7 @@ tests:
           - exp_labels: {severity: critical, cluster: c, instance: a}
             exp_annotations:
               summary: The certificate of a expires in less than 3 days.
-              runbook_url: docs/troubleshooting.md#grepvinecertificateexpiryimminent
+              runbook_url: docs/operations/troubleshooting.md#grepvinecertificateexpiryimminent
 
   - interval: 1m
     input_series:
@@ -589,4 +589,4 @@ tests:
           - exp_labels: {severity: warning, cluster: c, instance: a}
             exp_annotations:
               summary: a cannot load its changed certificate files.
-              runbook_url: docs/troubleshooting.md#grepvinecertificateunusable
+              runbook_url: docs/operations/troubleshooting.md#grepvinecertificateunusable

@@ -11,7 +11,7 @@ groups:
           severity: critical
         annotations:
           summary: "Prometheus cannot scrape any node of cluster {{ $labels.cluster }}."
-          runbook_url: docs/troubleshooting.md#grepvineclusterdown
+          runbook_url: docs/operations/troubleshooting.md#grepvineclusterdown
 
       - alert: GrepvineNodeDown
         expr: up{job="grepvine"} == 0
@@ -20,7 +20,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}."
-          runbook_url: docs/troubleshooting.md#grepvinenodedown
+          runbook_url: docs/operations/troubleshooting.md#grepvinenodedown
 
       - alert: GrepvineTargetsMissing
         expr: absent(up{job="grepvine"})
@@ -29,7 +29,7 @@ groups:
           severity: warning
         annotations:
           summary: "Prometheus has no target in the job grepvine."
-          runbook_url: docs/troubleshooting.md#grepvinetargetsmissing
+          runbook_url: docs/operations/troubleshooting.md#grepvinetargetsmissing
 
       - alert: GrepvineMemberUnreachable
         expr: count by (cluster, member) (grepvine_member_reachable == 0)
@@ -38,7 +38,7 @@ groups:
           severity: warning
         annotations:
           summary: "Member {{ $labels.member }} is unreachable from {{ $value }} of the nodes."
-          runbook_url: docs/troubleshooting.md#grepvinememberunreachable
+          runbook_url: docs/operations/troubleshooting.md#grepvinememberunreachable
 
       # The minimum is the view of the best connected node, so one isolated node does not count.
       - alert: GrepvinePartitionsUnavailable
@@ -48,7 +48,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} have no quorum."
-          runbook_url: docs/troubleshooting.md#grepvinepartitionsunavailable
+          runbook_url: docs/operations/troubleshooting.md#grepvinepartitionsunavailable
 
       - alert: GrepvinePartitionsUnderReplicated
         expr: min by (cluster) (grepvine_under_replicated_partitions) > 0
@@ -57,7 +57,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} partitions of cluster {{ $labels.cluster }} lack a replica."
-          runbook_url: docs/troubleshooting.md#grepvinepartitionsunderreplicated
+          runbook_url: docs/operations/troubleshooting.md#grepvinepartitionsunderreplicated
 
       - alert: GrepvineNodeNotReady
         expr: grepvine_ready == 0
@@ -66,7 +66,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is running but not ready."
-          runbook_url: docs/troubleshooting.md#grepvinenodenotready
+          runbook_url: docs/operations/troubleshooting.md#grepvinenodenotready
 
       # The problems that have no alert of their own.
       - alert: GrepvineNodeUnhealthy
@@ -78,7 +78,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} reports a problem; run grepvine status."
-          runbook_url: docs/troubleshooting.md#grepvinenodeunhealthy
+          runbook_url: docs/operations/troubleshooting.md#grepvinenodeunhealthy
 
       - alert: GrepvineNodeRestarting
         expr: changes(process_start_time_seconds{job="grepvine"}[30m]) >= 3
@@ -86,7 +86,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes."
-          runbook_url: docs/troubleshooting.md#grepvinenoderestarting
+          runbook_url: docs/operations/troubleshooting.md#grepvinenoderestarting
 
   - name: grepvine-membership
     rules:
@@ -98,7 +98,7 @@ groups:
           severity: critical
         annotations:
           summary: "The nodes of cluster {{ $labels.cluster }} form {{ $value }} separate clusters."
-          runbook_url: docs/troubleshooting.md#grepvinesplitcluster
+          runbook_url: docs/operations/troubleshooting.md#grepvinesplitcluster
 
       - alert: GrepvineCouncilMajorityLost
         expr: max by (cluster) (grepvine_council_majority) == 0
@@ -107,7 +107,7 @@ groups:
           severity: warning
         annotations:
           summary: "The members, settings and users of cluster {{ $labels.cluster }} cannot change."
-          runbook_url: docs/troubleshooting.md#grepvinecouncilmajoritylost
+          runbook_url: docs/operations/troubleshooting.md#grepvinecouncilmajoritylost
 
       - alert: GrepvineRebalanceStalled
         expr: |
@@ -120,7 +120,7 @@ groups:
           severity: warning
         annotations:
           summary: "The rebalance of cluster {{ $labels.cluster }} has stopped with {{ $value }} moves left."
-          runbook_url: docs/troubleshooting.md#grepvinerebalancestalled
+          runbook_url: docs/operations/troubleshooting.md#grepvinerebalancestalled
 
       # At 500 ms, the member rejects writes.
       - alert: GrepvineClockSkew
@@ -130,7 +130,7 @@ groups:
           severity: warning
         annotations:
           summary: "The clock of {{ $labels.member }} is off by {{ $value | humanizeDuration }}."
-          runbook_url: docs/troubleshooting.md#grepvineclockskew
+          runbook_url: docs/operations/troubleshooting.md#grepvineclockskew
 
       - alert: GrepvineMixedVersions
         expr: count by (cluster) (count by (cluster, version, commit) (grepvine_build_info)) > 1
@@ -139,7 +139,7 @@ groups:
           severity: warning
         annotations:
           summary: "The nodes of cluster {{ $labels.cluster }} run {{ $value }} different builds."
-          runbook_url: docs/troubleshooting.md#grepvinemixedversions
+          runbook_url: docs/operations/troubleshooting.md#grepvinemixedversions
 
   - name: grepvine-requests
     rules:
@@ -154,7 +154,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to cluster {{ $labels.cluster }} fail."
-          runbook_url: docs/troubleshooting.md#grepvinerequesterrors
+          runbook_url: docs/operations/troubleshooting.md#grepvinerequesterrors
 
       # Plain reads and writes only, because the cost of other commands depends on their arguments.
       - alert: GrepvineSlowRequests
@@ -168,7 +168,7 @@ groups:
           severity: warning
         annotations:
           summary: "1 % of the reads and writes on {{ $labels.instance }} take more than 250 ms."
-          runbook_url: docs/troubleshooting.md#grepvineslowrequests
+          runbook_url: docs/operations/troubleshooting.md#grepvineslowrequests
 
       - alert: GrepvineConnectionsRejected
         expr: rate(grepvine_connections_rejected_total[2m]) > 0
@@ -177,7 +177,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} rejects connections."
-          runbook_url: docs/troubleshooting.md#grepvineconnectionsrejected
+          runbook_url: docs/operations/troubleshooting.md#grepvineconnectionsrejected
 
       # The reasons deadline and bytes are left out, because a client can choose those limits.
       - alert: GrepvineGrepsIncomplete
@@ -190,7 +190,7 @@ groups:
           severity: warning
         annotations:
           summary: "More than 5 % of the greps in cluster {{ $labels.cluster }} have incomplete results."
-          runbook_url: docs/troubleshooting.md#grepvinegrepsincomplete
+          runbook_url: docs/operations/troubleshooting.md#grepvinegrepsincomplete
 
       - alert: GrepvineIngestRejections
         expr: sum by (cluster) (rate(grepvine_ingest_documents_total{outcome="rejected"}[15m])) > 0
@@ -198,7 +198,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} has rejected ingested documents."
-          runbook_url: docs/troubleshooting.md#grepvineingestrejections
+          runbook_url: docs/operations/troubleshooting.md#grepvineingestrejections
 
       - alert: GrepvineIngestRefused
         expr: sum by (cluster) (rate(grepvine_ingest_refused_requests_total[15m])) > 0
@@ -206,7 +206,7 @@ groups:
           severity: warning
         annotations:
           summary: "Cluster {{ $labels.cluster }} has refused ingest requests."
-          runbook_url: docs/troubleshooting.md#grepvineingestrefused
+          runbook_url: docs/operations/troubleshooting.md#grepvineingestrefused
 
   - name: grepvine-replication
     rules:
@@ -217,7 +217,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.peer }} lacks writes that are {{ $value | humanizeDuration }} old."
-          runbook_url: docs/troubleshooting.md#grepvinereplicalag
+          runbook_url: docs/operations/troubleshooting.md#grepvinereplicalag
 
       - alert: GrepvineRepairStalled
         expr: grepvine_repair_differing_partitions > 0
@@ -226,7 +226,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} differ from other replicas."
-          runbook_url: docs/troubleshooting.md#grepvinerepairstalled
+          runbook_url: docs/operations/troubleshooting.md#grepvinerepairstalled
 
       # Raise the limit if --repair-purge is above 30m.
       - alert: GrepvineTombstonesNotPurged
@@ -236,7 +236,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has tombstones that are more than an hour old."
-          runbook_url: docs/troubleshooting.md#grepvinetombstonesnotpurged
+          runbook_url: docs/operations/troubleshooting.md#grepvinetombstonesnotpurged
 
       - alert: GrepvineCorruptRecords
         expr: increase(grepvine_scrub_corrupt_records_total[1h]) > 0
@@ -244,7 +244,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has found corrupt records."
-          runbook_url: docs/troubleshooting.md#grepvinecorruptrecords
+          runbook_url: docs/operations/troubleshooting.md#grepvinecorruptrecords
 
       - alert: GrepvineVersionReused
         expr: increase(grepvine_versions_reused_total[1h]) > 0
@@ -252,7 +252,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has seen two values with the same version."
-          runbook_url: docs/troubleshooting.md#grepvineversionreused
+          runbook_url: docs/operations/troubleshooting.md#grepvineversionreused
 
   - name: grepvine-storage
     rules:
@@ -263,7 +263,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} rejects writes because its memory is full."
-          runbook_url: docs/troubleshooting.md#grepvinememoryfull
+          runbook_url: docs/operations/troubleshooting.md#grepvinememoryfull
 
       # A node that evicts keys or spills values to disk is meant to be nearly full.
       - alert: GrepvineMemoryNearlyFull
@@ -275,7 +275,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its memory."
-          runbook_url: docs/troubleshooting.md#grepvinememorynearlyfull
+          runbook_url: docs/operations/troubleshooting.md#grepvinememorynearlyfull
 
       - alert: GrepvineDiskFull
         expr: grepvine_disk_full == 1
@@ -284,7 +284,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} rejects writes because its disk is full."
-          runbook_url: docs/troubleshooting.md#grepvinediskfull
+          runbook_url: docs/operations/troubleshooting.md#grepvinediskfull
 
       # Compaction needs a quarter of the size of the data.
       - alert: GrepvineDiskSpaceLow
@@ -294,7 +294,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left."
-          runbook_url: docs/troubleshooting.md#grepvinediskspacelow
+          runbook_url: docs/operations/troubleshooting.md#grepvinediskspacelow
 
       - alert: GrepvineSlowDisk
         expr: histogram_quantile(0.99, rate(grepvine_disk_sync_duration_seconds_bucket[5m])) > 0.5
@@ -303,7 +303,7 @@ groups:
           severity: warning
         annotations:
           summary: "1 % of the disk syncs on {{ $labels.instance }} take more than 500 ms."
-          runbook_url: docs/troubleshooting.md#grepvineslowdisk
+          runbook_url: docs/operations/troubleshooting.md#grepvineslowdisk
 
   - name: grepvine-certificates
     rules:
@@ -314,7 +314,7 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in less than 21 days."
-          runbook_url: docs/troubleshooting.md#grepvinecertificateexpiring
+          runbook_url: docs/operations/troubleshooting.md#grepvinecertificateexpiring
 
       - alert: GrepvineCertificateExpiryImminent
         expr: grepvine_tls_certificate_expiry_time_seconds - time() < 3 * 86400
@@ -323,7 +323,7 @@ groups:
           severity: critical
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in less than 3 days."
-          runbook_url: docs/troubleshooting.md#grepvinecertificateexpiryimminent
+          runbook_url: docs/operations/troubleshooting.md#grepvinecertificateexpiryimminent
 
       - alert: GrepvineCertificateUnusable
         expr: grepvine_tls_files_usable == 0
@@ -332,4 +332,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} cannot load its changed certificate files."
-          runbook_url: docs/troubleshooting.md#grepvinecertificateunusable
+          runbook_url: docs/operations/troubleshooting.md#grepvinecertificateunusable

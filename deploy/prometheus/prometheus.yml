@@ -1,5 +1,5 @@
-# Scrapes a three-node cluster with TLS and users. docs/monitoring.md explains each step. Relative
-# paths begin at the directory of this file.
+# Scrapes a three-node cluster with TLS and users. docs/operations/monitoring.md explains each step.
+# Relative paths begin at the directory of this file.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
