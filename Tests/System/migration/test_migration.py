@@ -134,8 +134,11 @@ def test_a_copy_survives_one_dead_node_and_reports_worse_faults(cluster, nodes, 
     running.process.send_signal(signal.SIGINT)
     assert "interrupted" in running.ends(3).errors
 
+    connect(nodes[1].resp).flushall()
     start = time.monotonic()
     running = slow_copy(copy, nodes[0], source)
+    # The command learns of the other nodes only with its first write.
+    wait_until("a key has arrived", lambda: dataset.scan(connect(nodes[1].resp), "SCAN"))
     nodes[0].kill()
     source.ask("CLIENT", "KILL", "TYPE", "normal")
     running.ends(0)
