@@ -41,7 +41,8 @@ class Prometheus:
         with open("prometheus.yml", "w") as file:
             file.write(f"{head.replace('15s', '2s')}    static_configs: {json.dumps(groups)}\n")
         self.address = f"{HOST}:{free_port()}"
-        spawn("prometheus", PROGRAMS / "prometheus", f"--web.listen-address={self.address}")
+        spawn("prometheus", PROGRAMS / "prometheus", "--config.file=prometheus.yml",
+              "--storage.tsdb.path=tsdb", f"--web.listen-address={self.address}")
 
     def api(self, path, **parameters):
         url = f"http://{self.address}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
