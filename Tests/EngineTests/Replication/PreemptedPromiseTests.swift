@@ -54,6 +54,8 @@ struct PreemptedPromiseTests {
     func returnedValueStays(_ commands: [[String]]) {
         _ = cluster.call([["SET", "k", "old"]])
         cluster.isolated = [2]
+        let stopped = cluster.nodes[2].node.id
+        for test in cluster.nodes[..<2] { test.node.handle(.linkDown(stopped), at: test.now) }
         let (unacknowledged, late) = (record("unacknowledged"), record("late"))
         #expect(accept(unacknowledged, at: 0) == .accepted)
         #expect(promise(late.version, at: 1) && promise(late.version, at: 2))
