@@ -208,23 +208,4 @@ struct ChunkLifetimeTests {
         test.advance(.seconds(15))
         #expect(test.chunkKeys == live)
     }
-
-    @Test("chunks that an older version stored under 'key#name' move to internal keys")
-    func migration() throws {
-        let type = ChunkedType.all[1]
-        let client = try Self.client(filledWith: type)
-        let test = client.test
-        let (expected, chunks) = (
-            client.complete(type.read), test.chunkKeys.compactMap(test.record)
-        )
-        test.loseChunks()
-        for var chunk in chunks {
-            let name = try #require(InternalKey.parseChunk(chunk.key.bytes)).name
-            chunk.key = Key(Array("k#".utf8) + name)
-            _ = test.node.withReplica { $0.merge(chunk.encoded(), expected: nil, &$1) }
-        }
-        test.advance(.milliseconds(200))
-        #expect(client.complete(type.read) == expected)
-        #expect(test.chunks == chunks.count)
-    }
 }

@@ -11,14 +11,8 @@ struct LoginTests {
     private let cluster = ThreeNodeCluster { $0.requiresAuthentication = true }
     private let request = RequestID(session: 5, number: 1)
 
-    /// Gives the cluster a topology that shows that all members support the register.
-    init() throws {
-        var draft = TopologyDraft(try #require(cluster.nodes[0].topology))
-        draft.settings.version = 1
-        let topology = draft.build()
-        for test in cluster.nodes { test.change { $0.adopt(topology) } }
-        _ = cluster.exchange()
-    }
+    /// Lets the members report that they can vote.
+    init() { cluster.run(for: .milliseconds(300)) }
 
     private func open(_ user: String? = nil, at index: Int = 0, session: UInt64 = 5) -> Caller {
         let origin = ConnectionOrigin(
