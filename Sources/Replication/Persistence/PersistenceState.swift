@@ -136,6 +136,8 @@ extension PersistenceState {
         switch record {
         case .horizon(let entry): horizons.restore(entry)
         case .promise(let ballot, let key, let transaction):
+            // The version history must not deny a write that this proposer may have taken over.
+            context.clock.advance(ballot.clock)
             let hash = key.bytes.withUnsafeBytes {
                 store.hash(of: $0, partition: Partition(of: key))
             }

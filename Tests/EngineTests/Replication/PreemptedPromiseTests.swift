@@ -69,4 +69,19 @@ struct PreemptedPromiseTests {
             Issue.record("the first proposer may apply its command again (W2)")
         }
     }
+
+    @Test("after a restart, a replica does not deny a version below a logged promise (W2)")
+    func restart() {
+        let (earlier, ballot) = (record("a").version, record("b").version)
+        let restarted = TestNode()
+        let logged = MetadataRecord.promise(ballot, key, transaction: nil).encoded
+        let checkpoint = Checkpoint(owner: restarted.node.id, metadataRecords: [logged])
+        let log = PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true)
+        let wasStored = restarted.node.withReplica { replica, context in
+            replica.restore(log, &context)
+            replica.startHistoryAfterRestart(context)
+            return replica.store.wasStored(earlier)
+        }
+        #expect(wasStored == nil)
+    }
 }
