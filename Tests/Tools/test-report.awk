@@ -10,6 +10,8 @@ BEGIN {
 
 /◇ Test .* started\.$/ && !/◇ Test (case|run) / { start = NR }
 / Test run with / { has_ended = 1; next }
+# A NUL byte in an argument cuts off the line that starts a case, so a result may follow on it.
+{ sub(/^◇ Test case .*✔ Test "/, "✔ Test \"") }
 / Test .* (passed|failed|was cancelled) after / && !/ Test case / { ran++; has_tests = 1 }
 /✘ Test .* failed after / && !/ Test case / { failed++; quote(start, NR) }
 /➜ Test .* skipped/ { ran++; skipped++ }
