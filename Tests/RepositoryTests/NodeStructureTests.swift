@@ -50,7 +50,7 @@ struct NodeStructureTests {
     }
 
     @Test(
-        "each component is told of a closed link or session, unless it is listed as exempt",
+        "each component handles a closed link or session, unless it is listed as exempt",
         arguments: ["linkDown", "sessionClosed"])
     func lifeCycle(_ method: String) {
         let declaration = Self.parts.filter { $0.path.hasSuffix("/Node.swift") }.flatMap(\.lines)

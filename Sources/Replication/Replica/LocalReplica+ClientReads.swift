@@ -1,7 +1,7 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// What the replica answers for clients on its own.
+/// Client reads that the local replica serves without contacting other owners.
 extension LocalReplica {
     /// Answers a get, or returns nil if it needs another owner or the disk.
     package mutating func readImmediately(

@@ -22,7 +22,7 @@ package struct JobCoordinator {
         case step(Step)
     }
 
-    /// What `takeAction` has yet to return or run. The node empties it after each call.
+    /// The queue of pending output for `takeAction`. The node drains it after each call.
     var outbox: ArraySlice<Output> = []
     /// The continuations of the requests in flight, by request number.
     var continuations: [UInt64: Continuation] = [:]
