@@ -213,6 +213,13 @@ package struct ReadPath: ~Copyable {
         if let step = generalPath[id]?.coordinator.receive(failure, from: owner) {
             proceed(id, step, &context, &replica)
         }
+        // Two proposers that each hold one promise must not both wait for a silent third replica.
+        let awaitsSilentReplica = generalPath[id]?.outstanding.contains {
+            context.peers[$0.owner]?.health.isAvoided(at: context.now.instant) == true
+        }
+        if awaitsSilentReplica == true, let step = generalPath[id]?.coordinator.abortOnConflict() {
+            proceed(id, step, &context, &replica)
+        }
     }
 
     mutating func proceed(

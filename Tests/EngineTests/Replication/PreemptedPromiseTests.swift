@@ -50,12 +50,14 @@ struct PreemptedPromiseTests {
         arguments: [
             [["MULTI"], ["GET", "k"], ["GET", "other"], ["EXEC"]],
             [["SET", "k", "unused", "IFEQ", "old", "GET"]],
-        ])
-    func returnedValueStays(_ commands: [[String]]) {
+        ], [true, false])
+    func returnedValueStays(_ commands: [[String]], closesLinks: Bool) {
         _ = cluster.call([["SET", "k", "old"]])
         cluster.isolated = [2]
         let stopped = cluster.nodes[2].node.id
-        for test in cluster.nodes[..<2] { test.node.handle(.linkDown(stopped), at: test.now) }
+        for test in cluster.nodes[..<2] where closesLinks {
+            test.node.handle(.linkDown(stopped), at: test.now)
+        }
         let (unacknowledged, late) = (record("unacknowledged"), record("late"))
         #expect(accept(unacknowledged, at: 0) == .accepted)
         #expect(promise(late.version, at: 1) && promise(late.version, at: 2))
