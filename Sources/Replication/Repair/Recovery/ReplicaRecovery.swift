@@ -380,7 +380,10 @@ extension ReplicaRecovery {
         _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard context.clock.observe(message.evictions.latest, at: context.now.wall) else {
+        // Evictions and the purge horizon stand for records that the pages lack, so the copy is
+        // incomplete while either is too far ahead of this node's clock to be adopted.
+        let latest = max(message.evictions.latest, message.horizon.limit)
+        guard context.clock.observe(latest, at: context.now.wall) else {
             pull.isFullyMerged = false
             return
         }

@@ -1,0 +1,34 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("Copying a partition whose tombstones were purged")
+struct RecoveryHorizonTests {
+    @Test(
+        "a copy is complete only with the purge horizon, which may be ahead of the clock (M3, T4)",
+        arguments: [(secondsAhead: 0, completes: true), (3600, false)])
+    func horizon(secondsAhead: Int, completes: Bool) throws {
+        let (cluster, partition) = (ThreeNodeCluster(), Partition(number: 0))
+        let limit = HybridTimestamp(TestNode.start + .seconds(secondsAhead))
+        for test in cluster.nodes[1...] {
+            _ = test.node.withReplica { replica, _ in replica.reset(partition, upTo: limit) }
+        }
+        let copier = cluster.nodes[0]
+        var states = PartitionStates()
+        states.adopt(try #require(copier.topology), as: copier.node.id)
+        states.beginRecovery(of: partition)
+        copier.change { node in
+            node.context.topologyVerifiedAt = .start
+            node.replica.partitions = states
+            node.context.events.append(.partitionReset(partition))
+        }
+        cluster.run(for: .seconds(10))
+        let (left, stable) = copier.node.withReplica { replica, _ in
+            (replica.recoveringCount, replica.stablePoint(of: partition))
+        }
+        #expect((left == 0) == completes && (stable >= limit) == completes)
+    }
+}
