@@ -181,6 +181,7 @@ extension AtomicCommandCoordinator {
             guard failure.code != .conflict else { return backOff(collection, &context) }
             return finishRound(collection, .failure(failure), &context, &replica)
         }
+        guard !restartIfRevoked(round, of: queue, &context, &replica) else { return }
         context.write(
             record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
             admission: round.admission)

@@ -186,7 +186,7 @@ extension AtomicCommandCoordinator {
 
     /// Restarts a round that must not write, and returns true if it did. The node that forwarded
     /// one of its commands has revoked it, or may have, and may be retrying it on another replica.
-    private mutating func restartIfRevoked(
+    mutating func restartIfRevoked(
         _ round: CommandQueue.Round, of queue: CommandQueue, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) -> Bool {
@@ -195,6 +195,7 @@ extension AtomicCommandCoordinator {
                 $0.isRevoked(replica) || $0.isMisrouted(in: queue.hash.partition, context)
             })
         else { return false }
+        if round.usesChunks { deleteChunks(round.chunks.added, of: queue.key, &context) }
         releasePromise(round.ballot, on: queue.key, &context, &replica)
         requeueRound(queue.key)
         return true

@@ -55,6 +55,15 @@ extension WritePath {
         if !write.forwardedReplies.isEmpty,
             write.coordinator.holders.allSatisfy({ $0 == context.id })
         {
+            // The forwarding node may have revoked its command at the other earlier owners, so the
+            // record must not take effect without one of them (rule C6).
+            if owners == [context.id], write.coordinator.isLocalWriteDeferred,
+                case (let stored, let reply) = localState(write, context, replica),
+                reply != .accepted
+            {
+                let isDefinite = reply == nil && stored < write.coordinator.version
+                return finish(write, with: .conflict(stored, isDefinite: isDefinite), &context)
+            }
             write.withheldFrom += owners.filter { !write.coordinator.owners.contains($0) }
         }
         write.coordinator.reroute(

@@ -5,7 +5,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Forwarded commands while a key gains its second owner")
+@Suite("Forwarded commands while a key gains or loses its second owner")
 struct SingleOwnerForwardingTests {
     /// The second node owns every key, and its frames to the first node are held back.
     private let cluster = ThreeNodeCluster(owners: 1)
@@ -28,5 +28,23 @@ struct SingleOwnerForwardingTests {
         cluster.install(cluster.topology(ownedBy: [1, 0]), on: [0])
         #expect(cluster.call([["INCR", "visits"]]).reply == "")
         #expect(cluster.value(of: "visits", at: 1) == nil)
+    }
+
+    @Test("a proposer that becomes the only owner drops a write that no other has accepted (C6)")
+    func lastOwner() {
+        let cluster = ThreeNodeCluster(owners: 2)
+        cluster.delayed = (from: 2, to: 1)
+        #expect(cluster.call([["INCR", "visits"]]).reply == "")
+        // The promise arrives, and the write is held back.
+        cluster.delayed = (from: 1, to: 2)
+        #expect(cluster.call([]).reply == "")
+        let topology = cluster.topology(ownedBy: [1])
+        cluster.nodes[1].change { $0.adopt(topology) }
+        #expect(cluster.value(of: "visits", at: 1) == nil)
+
+        for index in [0, 2] { cluster.nodes[index].change { $0.adopt(topology) } }
+        cluster.delayed = nil
+        cluster.run(for: .seconds(1))
+        #expect(cluster.call([]).reply == ":1\r\n")
     }
 }
