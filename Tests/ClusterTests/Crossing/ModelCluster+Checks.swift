@@ -3,7 +3,7 @@ import Testing
 
 extension ModelCluster {
     /// One match of a search for `ModelValue.pattern`.
-    private struct Hit {
+    struct Hit {
         let key: String
         let line: Int?
         let label: String
@@ -105,11 +105,11 @@ extension ModelCluster {
             return Hit(
                 key: fields[0], line: Int(fields[1]), label: String(decoding: label, as: UTF8.self))
         }
-        compare(returned, from: "GREP \(glob ?? "*") at \(level)", selects: selects)
+        compareHits(returned, from: "GREP \(glob ?? "*") at \(level)", selects: selects)
     }
 
-    /// The part of `checkGrep` that runs `grepvine grep`, with any flags.
-    func checkGrepCommand(_ flags: [String], selects: (String) -> Bool) async throws {
+    /// The part of `checkGrep` that runs `grepvine grep`.
+    private func checkGrepCommand(_ flags: [String], selects: (String) -> Bool) async throws {
         let lines = try await tool(
             ["grep", ModelValue.pattern, "-n", "-o"] + flags, exitCodes: [0, 1])
         let printed = lines.map { line in
@@ -118,10 +118,11 @@ extension ModelCluster {
                 key: fields.dropLast(2).joined(separator: ":"),
                 line: fields.dropLast().last.flatMap { Int($0) }, label: String(fields.last ?? ""))
         }
-        compare(printed, from: "grep \(flags)", selects: selects)
+        compareHits(printed, from: "grep \(flags)", selects: selects)
     }
 
-    private func compare(_ hits: [Hit], from source: String, selects: (String) -> Bool) {
+    /// Checks that `hits` has each element of the keys that `selects` accepts once, and no other.
+    func compareHits(_ hits: [Hit], from source: String, selects: (String) -> Bool) {
         let byKey = Dictionary(grouping: hits, by: \.key)
         for value in values {
             let expected = selects(value.key) ? value.elements.map(ModelValue.label) : []

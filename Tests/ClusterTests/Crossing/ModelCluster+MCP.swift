@@ -8,6 +8,7 @@ struct ToolResult: Decodable {
         let count: Int?
     }
 
+    let complete: Bool?
     let cursor: String?
     let changes: [ChangeRecord]?
     let keys: [Document]?
