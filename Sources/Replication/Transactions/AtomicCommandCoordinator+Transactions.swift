@@ -289,10 +289,11 @@ extension AtomicCommandCoordinator {
         transactions[id]?.conflicts += 1
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
         // conflict.
-        let maxRoundTrips = UInt64(1) << UInt64(min(run.attempts + 1, 6))
+        let roundTrip = context.nearestRoundTrip
+        let backoff = Backoff(from: roundTrip * 2, to: roundTrip * 64)
+        let maxRoundTrips = UInt64((backoff.delay(doublings: run.attempts) / roundTrip).rounded())
         let random = FastHash.fold(context.nextID(), context.clock.origin)
-        pause(
-            id, for: context.nearestRoundTrip * Int(1 + random % maxRoundTrips), &context, &replica)
+        pause(id, for: roundTrip * Int(1 + random % maxRoundTrips), &context, &replica)
     }
 
     mutating func pause(

@@ -127,7 +127,8 @@ package struct RunningTransaction {
     /// it has stored a later plain write, so without a lead, a stream of such writes on any of the
     /// keys would starve the transaction. The limit is a small part of the tolerated clock skew.
     func ballotLead(roundTrip: Duration) -> Duration {
-        conflicts < 2 ? .zero : min(roundTrip * (1 << min(conflicts, 6)), .milliseconds(50))
+        guard conflicts >= 2 else { return .zero }
+        return Backoff(from: roundTrip, to: .milliseconds(50)).delay(doublings: conflicts)
     }
 
     /// Whether a commit record is stored, so that all records will be written whatever happens.
