@@ -89,6 +89,14 @@ struct LoadTests {
         }
     }
 
+    @Test("a window that may overshoot overlaps two large values, but not three")
+    func overshoot() {
+        let window = UploadWindow(allowsOvershoot: true)
+        let size = 5 << 20
+        #expect(window.admits(size: size, inFlight: 1, bytes: size))
+        #expect(!window.admits(size: size, inFlight: 2, bytes: 2 * size))
+    }
+
     @Test("after an abort no upload starts, and those in flight are still reported")
     func abortedWindow() async {
         #expect(await Self.upload([1, 1, 1, 1, 1], continues: false) == [3, 3, 3])

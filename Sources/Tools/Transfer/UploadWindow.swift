@@ -3,12 +3,22 @@
 package struct UploadWindow {
     static let maxBytes = 8 << 20
 
-    let maxCount: Int
+    private let maxCount: Int
+    private let allowsOvershoot: Bool
 
-    package init(maxCount: Int = 256) { self.maxCount = maxCount }
+    /// - Parameter allowsOvershoot: Whether the last upload to start may take the total above
+    ///   `maxBytes`, so that items of more than half that size still overlap.
+    package init(maxCount: Int = 256, allowsOvershoot: Bool = false) {
+        (self.maxCount, self.allowsOvershoot) = (maxCount, allowsOvershoot)
+    }
 
-    /// Returns when every upload that was started has completed. An item above `maxBytes` is
-    /// uploaded alone.
+    /// Whether an item may start beside the uploads in flight. An empty window admits any size.
+    func admits(size: Int, inFlight count: Int, bytes: Int) -> Bool {
+        let fits = allowsOvershoot ? bytes < Self.maxBytes : bytes + size <= Self.maxBytes
+        return count == 0 || count < maxCount && fits
+    }
+
+    /// Returns when every upload that was started has completed.
     ///
     /// - Parameters:
     ///   - next: Returns an item and its size in bytes, or nil to start no more uploads.
@@ -27,7 +37,9 @@ package struct UploadWindow {
                     waiting = next()
                     isOpen = waiting != nil
                 }
-                if isOpen, let (item, size) = waiting, count == 0 || bytes + size <= Self.maxBytes {
+                if isOpen, let (item, size) = waiting,
+                    admits(size: size, inFlight: count, bytes: bytes)
+                {
                     (count, bytes, waiting) = (count + 1, bytes + size, nil)
                     group.addTask { (item, size, await upload(item)) }
                     continue

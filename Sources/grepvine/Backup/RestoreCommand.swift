@@ -111,7 +111,8 @@ private struct RestoreRun {
         var records = file.records.records
         let writer = RestoreWriter(client: client, level: level)
         var abortError: CommandError?
-        await UploadWindow().run { () -> ((key: Key, value: StoredValue, size: Int), Int)? in
+        let window = UploadWindow(allowsOvershoot: true)
+        await window.run { () -> ((key: Key, value: StoredValue, size: Int), Int)? in
             while let record = records.next()?.record {
                 guard let value = valueToRestore(record) else { continue }
                 return ((record.key, value, record.value.count), record.value.count)
