@@ -19,8 +19,6 @@ struct BatchPipeline {
         let lines: Range<Int>
     }
 
-    /// The most input in flight, which only a single batch can exceed.
-    private static let maxBytes = 8 << 20
     /// The number of lines in flight at which no further batch starts. Each is a pending write on a
     /// node, so short lines would otherwise overload a slow cluster.
     private static let maxLines = 8192
@@ -43,8 +41,10 @@ struct BatchPipeline {
     /// Whether a batch that ends at `endOffset` must wait for the oldest one in flight.
     func mustWait(_ batch: ImportBatch, endOffset: Int) -> Bool {
         guard let oldest = pending.first else { return false }
-        return pending.count >= window || endOffset - oldest.bytes.lowerBound > Self.maxBytes
-            || line - oldest.lines.lowerBound >= Self.maxLines
+        let fits = UploadWindow(maxCount: window).admits(
+            size: endOffset - offset, inFlight: pending.count,
+            bytes: offset - oldest.bytes.lowerBound)
+        return !fits || line - oldest.lines.lowerBound >= Self.maxLines
             || pending.contains { !$0.keyHashes.isDisjoint(with: batch.keyHashes) }
     }
 
