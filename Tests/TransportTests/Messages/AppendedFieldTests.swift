@@ -52,6 +52,20 @@ struct AppendedFieldTests {
         }
     }
 
+    @Test("a job rejects a query with an appended field")
+    func jobQuery() throws {
+        var query = GrepQuery("x")
+        query.consistency = .quorum
+        let known = Array(Request.grep(query).encoded().dropFirst(2))
+        let message = Request.job(.create(.grep(GrepJob(query, .delete)), id: "j")).encoded()
+        #expect(MessageKind.request.reencoded(message) == message)
+        let found = message.indices.first { message[$0...].starts(with: known) }
+        let start = try #require(found)
+        var longer = message
+        longer.replaceSubrange(start..<start + known.count, with: extended(known))
+        #expect(MessageKind.request.reencoded(longer) == nil)
+    }
+
     @Test("reading continues after the skipped fields of a nested array")
     func nested() throws {
         var reader = try MsgpackReader([0x92, 0x92, 0x01, 0x91, 0x02, 0x03])

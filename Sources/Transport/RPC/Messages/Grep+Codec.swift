@@ -95,8 +95,10 @@ extension MsgpackWriter {
 }
 
 extension MsgpackReader {
-    package mutating func readGrepQuery() throws(MsgpackError) -> GrepQuery {
-        let count = try readArrayCount(upTo: 20)
+    package mutating func readGrepQuery(
+        skipsUnknownFields: Bool = true
+    ) throws(MsgpackError) -> GrepQuery {
+        let count = try readArrayCount(upTo: skipsUnknownFields ? 20 : Int.max)
         guard count == 17 || count == 18 || count == 20 else {
             throw .invalid("an array of 17, 18 or 20 elements")
         }

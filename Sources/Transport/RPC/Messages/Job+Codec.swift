@@ -147,7 +147,8 @@ extension MsgpackReader {
         try enterArray(exactly: 5)
         switch try readUInt() {
         case 1:
-            let query = try readGrepQuery()
+            // An unknown field may narrow the query, so without it the job could delete other keys.
+            let query = try readGrepQuery(skipsUnknownFields: false)
             let action: GrepJob.Action =
                 try readNilIfPresent() ? .delete : .expire(.milliseconds(try readInt()))
             return .grep(
