@@ -161,16 +161,7 @@ extension AtomicCommand {
                 .badRequest,
                 "the content type is \(type), it must be bytes, text or json; nothing was sent")
         }
-        var options = type.map { ["CONTENTTYPE", "\($0.rawValue)"] } ?? ["KEEPTYPE"]
-        // SET rejects times that are not positive, whereas a plain write stores an expired value.
-        switch expiration {
-        case .never: break
-        case .keep: options += ["KEEPTTL"]
-        case .at(let time): options += ["PXAT", "\(max(1, time.milliseconds))"]
-        case .after(let time) where time.wholeMilliseconds < 1: options += ["PXAT", "1"]
-        case .after(let time): options += ["PX", "\(min(time.wholeMilliseconds, .max / 2))"]
-        }
-        return AtomicCommand([Array("set".utf8), value] + options.map { Array($0.utf8) })
+        return AtomicCommand(setting: value, type, expiration)
     }
 }
 

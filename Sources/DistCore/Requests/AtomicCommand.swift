@@ -72,6 +72,23 @@ extension AtomicCommand {
         self.init(arguments)
     }
 
+    /// Creates a SET command. If the type is nil or SET cannot name it, the old string's is kept.
+    package init(setting value: [UInt8], _ type: ContentType?, _ expiration: Expiration) {
+        var options = ["KEEPTYPE"]
+        if let type, [ContentType.bytes, .text, .json].contains(type) {
+            options = ["CONTENTTYPE", "\(type.rawValue)"]
+        }
+        // SET rejects times that are not positive, whereas a plain write stores an expired value.
+        switch expiration {
+        case .never: break
+        case .keep: options += ["KEEPTTL"]
+        case .at(let time): options += ["PXAT", "\(max(1, time.milliseconds))"]
+        case .after(let time) where time.wholeMilliseconds < 1: options += ["PXAT", "1"]
+        case .after(let time): options += ["PX", "\(min(time.wholeMilliseconds, .max / 2))"]
+        }
+        self.init([Array("set".utf8), value] + options.map { Array($0.utf8) })
+    }
+
     /// Returns a batch that increments a counter, and sets an expiry only if it creates the key.
     /// The increment cannot fail on a new counter, so a failed increment changes nothing. Both
     /// arguments are decimal numbers.

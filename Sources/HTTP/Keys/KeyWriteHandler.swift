@@ -150,14 +150,3 @@ struct KeyWriteHandler: HTTPHandler {
         return lifetime.expiration
     }
 }
-
-extension AtomicCommand {
-    /// Creates the SET command for a value. A type that SET cannot name is that of the old value.
-    init(setting value: [UInt8], _ type: ContentType, _ expiration: Expiration) {
-        let isNamed = [ContentType.bytes, .text, .json].contains(type)
-        var options: [String] = isNamed ? ["CONTENTTYPE", "\(type.rawValue)"] : ["KEEPTYPE"]
-        if expiration == .keep { options.append("KEEPTTL") }
-        if case .after(let time) = expiration { options += ["PX", "\(time.wholeMilliseconds)"] }
-        self.init([Array("set".utf8), value] + options.map { Array($0.utf8) })
-    }
-}
