@@ -177,19 +177,15 @@ enum WriteOutcome {
                 self = .applied(version, existed: true)
                 return
             }
-            self = .failed(Self.failure(ofCommand: text).with(.notApplied))
+            // Within a batch, DEL cannot fail, and a well-formed SET fails only on the size limit.
+            let code: Failure.Code = reply.elements.isEmpty ? .badRequest : .tooLarge
+            let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
+            self = .failed(Failure(code, message).with(.notApplied))
         default:
             var failure = Failure(unexpected: response)
             failure = failure.with(failure.outcome)
             if !failure.isDefinite { failure.message += ", so read the key before trying again" }
             self = .failed(failure)
         }
-    }
-
-    /// Returns the failure for the Redis error of a command.
-    private static func failure(ofCommand text: String) -> Failure {
-        let isTooLarge = text.split(separator: " ").contains("(max-value-size);")
-        let message = text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text
-        return Failure(isTooLarge ? .tooLarge : .badRequest, message)
     }
 }
