@@ -55,7 +55,6 @@ package struct PendingRead {
     var startedAt: Instant?
     /// Requests to replicas that have no reply yet.
     var outstanding: [ReadCoordinator.ReplicaRequest] = []
-    var hasReplied = false
     /// Size in bytes of the values received so far, plus an estimate for a value that is expected
     /// from another node.
     var bytes = 0

@@ -232,9 +232,8 @@ package struct ReadPath: ~Copyable {
         case .readRepair(let reply, let owners):
             repairBeforeReply(reply, to: owners, for: id, &context)
         case .finish(let outcome):
-            guard var read = generalPath.removeValue(forKey: id) else { return }
+            guard let read = generalPath.removeValue(forKey: id) else { return }
             bytesHeld -= read.bytes
-            read.hasReplied = true
             // A read under a ballot needs no background repair, because its command is about to
             // rewrite the key.
             if read.ballot == nil { repair(read, &context) }

@@ -78,7 +78,6 @@ struct PatternParser {
         while true {
             skipVerboseSpace()
             guard let scalar = peek, scalar != "|", scalar != ")" else { break }
-            let start = next
             // A repetition operator after `\Q…\E` applies only to the last character, as in Perl.
             var atoms: [RegexAST] = []
             if let quoted = try quotation() {
@@ -88,7 +87,7 @@ struct PatternParser {
             }
             guard let last = atoms.popLast() else { continue }
             items += atoms
-            items.append(try repetitions(of: last, since: start))
+            items.append(try repetitions(of: last))
         }
         return items.count == 1 ? items[0] : .concatenation(items)
     }
@@ -201,9 +200,7 @@ struct PatternParser {
 }
 
 extension PatternParser {
-    private mutating func repetitions(
-        of item: RegexAST, since start: Int
-    ) throws(PatternError) -> RegexAST {
+    private mutating func repetitions(of item: RegexAST) throws(PatternError) -> RegexAST {
         var syntax = item
         let outer = depth
         while let bounds = try repetitionBounds() {

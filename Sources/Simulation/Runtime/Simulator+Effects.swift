@@ -26,7 +26,7 @@ extension Simulator {
         }
         collectSpans(of: process)
         logStoredVersions(of: machine, process)
-        sendFrames(of: machine, process)
+        sendFrames(of: process)
         guard !process.isStopping else { return crash(machine.index) }
         let wake = max(now, process.node.nextWake.nanoseconds)
         guard process.wakeTime.map({ wake < $0 }) ?? true, wake < .max else { return }
@@ -167,7 +167,7 @@ extension Simulator {
         scheduleSearch(machines[index], process)
     }
 
-    private func sendFrames(of machine: SimulatedMachine, _ process: SimulatedProcess) {
+    private func sendFrames(of process: SimulatedProcess) {
         for peer in process.node.peers.all where !peer.outbox.isEmpty {
             let connection = process.links[peer.id]?.connection
             // If the peer connected first, keep the frames for it queued until this node's own

@@ -166,14 +166,13 @@ extension AntiEntropy {
         let tree = merkleTree(with: peer, salt: salt, context, replica)
         // A partition that has moved away is not compared, so it must not count as a match.
         let shared = partitions.filter { tree.isShared($0) }
-        sendComparison(
-            leafMessage(of: shared, tree, salt, context), peer, &context
-        ) { .rechecking($0, shared) }
+        sendComparison(leafMessage(of: shared, tree, salt), peer, &context) {
+            .rechecking($0, shared)
+        }
     }
 
     private func leafMessage(
-        of partitions: [Partition], _ tree: MerkleTree, _ salt: UInt64,
-        _ context: borrowing NodeContext
+        of partitions: [Partition], _ tree: MerkleTree, _ salt: UInt64
     ) -> MerkleCompareMessage {
         MerkleCompareMessage(
             salt: salt,
@@ -285,7 +284,7 @@ extension AntiEntropy {
         guard !partitions.isEmpty else {
             return scheduleNextComparison(peer, wasInSync: false, &context)
         }
-        sendComparison(leafMessage(of: partitions, tree, salt, context), peer, &context) {
+        sendComparison(leafMessage(of: partitions, tree, salt), peer, &context) {
             .comparing($0)
         }
     }

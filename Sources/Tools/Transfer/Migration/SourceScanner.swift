@@ -76,7 +76,7 @@ final class SourceScanner: @unchecked Sendable {
         for var key in found.prefix(min(requested, options.batchSize))
         where bytes < Self.maxBatchBytes && self.connection != nil {
             do {
-                key.content = try receiveContent(of: key, connection)
+                key.content = try receiveContent(from: connection)
             } catch  where error.kind == .tooLarge {
                 key.content = tooLarge
                 disconnect()
@@ -158,7 +158,7 @@ final class SourceScanner: @unchecked Sendable {
         }
     }
 
-    private func receiveContent(of key: SourceKey, _ connection: SourceConnection)
+    private func receiveContent(from connection: SourceConnection)
         throws(SourceError) -> SourceKey.Content
     {
         let start = try connection.receive()
