@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineGossip
 import GrepvineTransport
 
 /// Peer lookup, messaging and latency tracking for all components.
@@ -29,12 +28,6 @@ extension NodeContext {
     /// Whether a client that routed a request in `epoch` may coordinate it.
     func admitsClient(epoch: UInt64, for partition: Partition) -> Bool {
         admits(epoch: epoch, for: partition) && routes.ownerCount(of: partition) == minOwnerCount
-    }
-
-    /// Whether the node is a member, or gossip has shown that it supports this node's protocol.
-    package func sharesProtocol(with node: NodeID) -> Bool {
-        topology?.member(node) != nil
-            || gossip.member(node)?.metadata.protocols.overlaps(ProtocolVersion.supported) == true
     }
 
     package func isReachable(_ node: NodeID) -> Bool { node == id || peers.isReachable(node) }

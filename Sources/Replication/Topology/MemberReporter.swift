@@ -5,8 +5,6 @@ package import GrepvineDistCore
 /// it knows the time, so it has by then heard what that peer remembers of it.
 package struct MemberReporter {
     private var lastBroadcast: MemberReport?
-    /// The peers that could decode the flags in the last broadcast.
-    private var flagReaders: [NodeID] = []
     private var loggedProblem: String?
 
     package init() {}
@@ -37,15 +35,8 @@ package struct MemberReporter {
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         let report = report(context, replica)
-        // Gossip may reveal a peer's protocol version only after the connection has opened.
-        var readers: [NodeID] = []
-        if report.flagValues != nil {
-            for peer in context.peers.all where context.sharesProtocol(with: peer.id) {
-                readers.append(peer.id)
-            }
-        }
-        guard report != lastBroadcast || readers != flagReaders else { return }
-        (lastBroadcast, flagReaders) = (report, readers)
+        guard report != lastBroadcast else { return }
+        lastBroadcast = report
         for peer in context.peers.all where peer.isConnected {
             send(report, to: peer.id, &context)
         }
@@ -53,7 +44,6 @@ package struct MemberReporter {
 
     private func send(_ report: MemberReport, to peer: NodeID, _ context: inout NodeContext) {
         var message = MemberReportMessage(report)
-        if !context.sharesProtocol(with: peer) { message.report.flagValues = nil }
         for (member, marker) in context.progress.peers
         where member == peer || !context.isReachable(member) {
             message.markers[member] = marker

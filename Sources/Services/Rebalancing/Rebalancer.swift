@@ -114,7 +114,6 @@ package struct Rebalancer {
 
     /// Sends the latest report to a peer.
     package func linkUp(_ peer: NodeID, _ context: inout NodeContext) {
-        guard context.sharesProtocol(with: peer) else { return }
         _ = context.send(sent.report, 0, to: peer)
     }
 
