@@ -296,6 +296,10 @@ extension ReplicaRecovery {
         } else {
             recordPeerState(peer, isPeerInSync: !message.isRecovering)
         }
+        // The horizon stands for purged deletes, so a copy that cannot adopt it is incomplete.
+        if !context.clock.observe(message.horizon.limit, at: context.now.wall) {
+            pull.isFullyMerged = false
+        }
         // Adopting the peer's purge horizon can drop this node's records of the partition. The
         // pages copied so far and the digest that was compared are then invalid, so start again.
         guard message.status != .notOwner, message.status != .draining,
@@ -380,10 +384,7 @@ extension ReplicaRecovery {
         _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        // Evictions and the purge horizon stand for records that the pages lack, so the copy is
-        // incomplete while either is too far ahead of this node's clock to be adopted.
-        let latest = max(message.evictions.latest, message.horizon.limit)
-        guard context.clock.observe(latest, at: context.now.wall) else {
+        guard context.clock.observe(message.evictions.latest, at: context.now.wall) else {
             pull.isFullyMerged = false
             return
         }
