@@ -152,6 +152,10 @@ extension AntiEntropy {
         else { return }
         rateLimiter.spend(records.count, now: context.now.instant)
         context.metrics.antiEntropy.receivedBytes += UInt64(records.count)
+        // A former owner's page may hold a write that was reported as not applied since (rule C6).
+        guard let topology = context.topology,
+            fetch.partitions.elements.allSatisfy({ topology.isOwner(peer, of: $0) })
+        else { return endFetch(id, &context, replica) }
         replica.adoptHorizon(message.horizons, &context)
         guard
             let merged = replica.mergeCopies(
