@@ -167,7 +167,11 @@ package struct FlushCoordinator {
         guard let flush = pending[flushID], flush.limit == nil || !reply.isForPhaseOne,
             pending[flushID]?.waiting.remove(peer) != nil
         else { return }
-        pending[flushID]?.acknowledged.insert(peer)
+        // A member whose clock is too far ahead to be adopted may hold writes above the limit.
+        let clock = HybridTimestamp(rawValue: envelope.header.clock)
+        if !reply.isForPhaseOne || context.clock.observe(clock, at: context.now.wall) {
+            pending[flushID]?.acknowledged.insert(peer)
+        }
         pending[flushID]?.epoch = max(flush.epoch, envelope.header.epoch)
         advanceFlush(flushID, &context, &replica)
     }
