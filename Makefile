@@ -22,8 +22,12 @@ export WARNINGS_AS_ERRORS = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
+# Compiling whole modules takes a third less time. INCREMENTAL=1 compiles file by file instead,
+# which is quicker after a small edit.
+WHOLE_MODULES = $(if $(INCREMENTAL),,-whole-module-optimization -num-threads 2 -disable-batch-mode)
 # All targets use one of two sets of flags, so that they share build products (docs/decisions/0129).
-DEBUG_FLAGS = $(DEBUG_INFO) -Xswiftc -index-ignore-system-modules -Xswiftc -use-ld=lld
+DEBUG_FLAGS = $(DEBUG_INFO) \
+	$(foreach flag,$(WHOLE_MODULES) -index-ignore-system-modules -use-ld=lld,-Xswiftc $(flag))
 # The thorough tests are linked with the optimised modules, which needs -enable-testing. The
 # optimisation flags are in Package.swift.
 RELEASE_FLAGS = $(DEBUG_INFO) -c release -Xswiftc -enable-testing
