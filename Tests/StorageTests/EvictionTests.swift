@@ -48,6 +48,16 @@ struct EvictionTests {
         }
     }
 
+    @Test("a small store makes room when each value leaves half of its pages empty")
+    func partlyFilledPages() {
+        let store = Self.store(limit: 1 << 20)
+        let stored = (0..<500).count { number in
+            let record = Self.record(number, UInt64(number + 1), 4200)
+            return (0..<3).contains { _ in store.merge(record) == .accepted }
+        }
+        #expect(stored == 500 && store.statistics.liveKeys > 50)
+    }
+
     @Test("tombstones are never evicted")
     func deletes() {
         let store = Self.store()

@@ -158,8 +158,13 @@ extension RecordStore {
     /// Compacts aggressively after a write was rejected for lack of memory, so that the next one
     /// may succeed.
     mutating func compactUnderPressure(for size: Int) {
-        compact(
-            max(16 * CompactionState.batchBytes, 4 * size), allowance: segments.sealedBytes / 16)
+        let budget = max(16 * CompactionState.batchBytes, 4 * size)
+        guard compact(budget, allowance: segments.sealedBytes / 16) == 0,
+            configuration.evictsOrSpills, usedBytes + size <= evictionThresholds.soft
+        else { return }
+        // Partly filled pages have used up the memory before the records have reached the threshold
+        // for eviction, so make room as for a record that exceeds it.
+        evict(budget, for: evictionThresholds.hard - usedBytes + size)
     }
 
     @discardableResult

@@ -43,7 +43,7 @@ extension RecordStore {
     }
 
     @discardableResult
-    private mutating func evict(_ budget: Int, for size: Int) -> Int {
+    mutating func evict(_ budget: Int, for size: Int) -> Int {
         guard evictor.mode != .paused else { return 0 }
         var scanned = 0
         while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
