@@ -22,7 +22,7 @@ export WARNINGS_AS_ERRORS = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
-# Compiling whole modules takes a third less time. INCREMENTAL=1 compiles file by file instead,
+# Compiling whole modules takes about 15 % less CPU time. INCREMENTAL=1 compiles file by file,
 # which is quicker after a small edit.
 WHOLE_MODULES = $(if $(INCREMENTAL),,-whole-module-optimization -num-threads 2 -disable-batch-mode)
 # All targets use one of two sets of flags, so that they share build products (docs/decisions/0129).

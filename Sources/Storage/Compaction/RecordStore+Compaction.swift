@@ -156,7 +156,7 @@ extension RecordStore {
     }
 
     /// Compacts aggressively after a write was rejected for lack of memory, so that the next one
-    /// may succeed.
+    /// may succeed. If there is nothing to compact, a store that evicts or spills does that.
     mutating func compactUnderPressure(for size: Int) {
         let budget = max(16 * CompactionState.batchBytes, 4 * size)
         guard compact(budget, allowance: segments.sealedBytes / 16) == 0,

@@ -78,14 +78,11 @@ struct FlushDatabaseTests {
     @Test("FLUSHALL fails at a node whose clock is too far behind the acknowledged writes")
     func laggingClock() {
         let cluster = ThreeNodeCluster()
-        for test in cluster.nodes[1...] { test.setWall(test.now.wall + .milliseconds(400)) }
-        cluster.isolated = [0]
-        #expect(cluster.complete("SET k v", by: TestRedisClient(cluster.nodes[1])) == "+OK\r\n")
-        cluster.isolated = []
         for test in cluster.nodes[1...] {
-            let clock = HybridTimestamp(test.now.wall + .milliseconds(400))
+            let clock = HybridTimestamp(test.now.wall + .seconds(60))
             _ = test.node.withReplica { $1.clock.observe(clock, at: clock.wall) }
         }
+        #expect(cluster.complete("SET k v", by: TestRedisClient(cluster.nodes[1])) == "+OK\r\n")
         #expect(cluster.complete("FLUSHALL").contains("too few owners replied"))
         #expect(cluster.value(of: "k", at: 1) == "v")
     }
