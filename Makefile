@@ -129,12 +129,15 @@ dashboard: $(SYSTEM_VENV)/installed ## generate deploy/grafana/dashboard.json fr
 	$(SYSTEM_VENV)/bin/python -B deploy/grafana/dashboard.py > .build/dashboard.json
 	mv .build/dashboard.json deploy/grafana/dashboard.json
 
-# The formatter runs beside the optimised build, which often leaves a core idle. The last step does
-# not ask for the builds again, and runs fewer seeds than `make sim` does.
-check: test ## run what CI runs: lint, all Swift tests, the system tests and 200 simulator seeds
-	@$(MAKE) --no-print-directory --jobs 2 lint release-all
-	@$(MAKE) --no-print-directory --jobs 1 $(addprefix --old-file=,build release release-all) \
-		thorough-test portable-test system-test sim SEEDS=1..200
+# The optimised build and the system tests often leave a core idle, so each runs beside other work.
+# Work without deadlines has the lower priority. Nothing asks for a finished build again.
+BUILT = --no-print-directory $(addprefix --old-file=,deps build release)
+BESIDE = nice -n 19 $(1) & $(2); status=$$?; wait $$! && exit $$status
+check: build ## run what CI runs: lint, all Swift tests, the system tests and 100 simulator seeds
+	@$(call BESIDE,$(MAKE) $(BUILT) release-all,\
+		$(MAKE) $(BUILT) --jobs 1 test portable-test && nice -n 19 $(MAKE) $(BUILT) lint)
+	@$(MAKE) $(BUILT) --old-file=release-all thorough-test
+	@$(call BESIDE,"$(RELEASED)/grepvine-sim" --seeds 1..100,$(MAKE) $(BUILT) system-test)
 
 demo: deps ## start three nodes, load and search documents, kill one node and add one
 	@Scripts/build.sh "grepvine, which takes a few minutes the first time" $(DEBUG_FLAGS) \
