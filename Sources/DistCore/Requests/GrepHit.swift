@@ -46,12 +46,15 @@ public struct GrepHit: Hashable, Sendable {
     /// The byte offset of the document's first NUL byte, or nil if the search detected none. See
     /// `GrepQuery.BinaryMode`.
     public var binaryOffset: Int?
+    /// The encodings that were removed to find this hit. Unless it is empty, the lines and their
+    /// offsets are those of the decoded value.
+    public var encodings: GrepEncodings
 
     /// Creates a hit.
     package init(
         key: GrepvineKey, version: GrepvineVersion, matchingLines: Int, matches: Int = 0,
         lines: [Line] = [],
-        binaryOffset: Int? = nil
+        binaryOffset: Int? = nil, encodings: GrepEncodings = []
     ) {
         self.key = key
         self.version = version
@@ -59,5 +62,6 @@ public struct GrepHit: Hashable, Sendable {
         self.matches = matches
         self.lines = lines
         self.binaryOffset = binaryOffset
+        self.encodings = encodings
     }
 }

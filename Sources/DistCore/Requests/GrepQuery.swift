@@ -21,6 +21,19 @@ public struct GrepQuery: Hashable, Sendable {
         public init() {}
     }
 
+    /// What the pattern is matched against.
+    public enum Target: UInt8, Sendable {
+        /// Values as they are stored, and after removing compression, base64 and JSON escapes.
+        case values = 0
+        /// Only the stored bytes of values, as ripgrep would search them (`--raw`).
+        case rawValues = 1
+        /// Key names (`--keys`). The query must have no JSON path.
+        case keys = 2
+        /// Nothing: the hits are the values that `GrepSummary.unreadableValues` would count
+        /// (`--unreadable`). The pattern must be empty, and the output `keys`.
+        case unreadableValues = 3
+    }
+
     /// The information that each `GrepHit` contains.
     public enum Output: UInt8, Sendable {
         /// The matching lines and their context.
@@ -68,6 +81,8 @@ public struct GrepQuery: Hashable, Sendable {
     public var pattern: String
     /// The matching options. All are off by default.
     public var options = Options()
+    /// What the pattern is matched against. The default is `values`.
+    public var target = Target.values
     /// The information to return for each document. The default is `lines`.
     public var output = Output.lines
     /// How to search documents that contain a NUL byte. The default is `text`.
@@ -153,8 +168,23 @@ extension GrepQuery {
     /// The maximum total length of the keys in `atLeast`: 1 MiB.
     public static let maxKeyVersionBytes = 1 << 20
 
-    /// Throws `badRequest` if a count is negative, and `tooLarge` if `atLeast` exceeds a limit.
+    /// The reason why the query does not suit its target; nil if it does.
+    package var targetProblem: String? {
+        if target == .keys, filter.jsonPath != nil {
+            return "a search of key names takes no JSON path"
+        }
+        guard target == .unreadableValues,
+            !pattern.isEmpty || output != .keys || options.inverted || filter.jsonPath != nil
+        else { return nil }
+        return "a list of unreadable values has only keys, and takes no pattern or JSON path"
+    }
+
+    /// Throws `badRequest` if a count is negative or the target does not suit the query, and
+    /// `tooLarge` if `atLeast` exceeds a limit.
     package func checkLimits() throws(Failure) {
+        if let targetProblem {
+            throw Failure(.badRequest, "\(targetProblem); nothing was searched")
+        }
         let counts: KeyValuePairs<String, Int?> = [
             "contextBefore": contextBefore, "contextAfter": contextAfter, "limit": limit,
             "limitPerDocument": limitPerDocument, "maxBytes": maxBytes,
@@ -227,6 +257,9 @@ public struct GrepSummary: Hashable, Sendable {
         /// All live replicas of a partition may have missed writes, or lack a version listed in
         /// `GrepQuery.atLeast`.
         case stale = 4
+        /// Some values were recognised as compressed but could not be searched. No partition is
+        /// missing for this reason, and a retry gives the same result.
+        case unreadable = 5
 
         /// A stable, machine-readable name, equal to the name of the case.
         package var name: String {
@@ -236,13 +269,19 @@ public struct GrepSummary: Hashable, Sendable {
             case .bytes: "bytes"
             case .overloaded: "overloaded"
             case .stale: "stale"
+            case .unreadable: "unreadable"
             }
         }
     }
 
     /// Whether the results are complete: no partition was left out because of a failure or a
-    /// resource limit. Further pages may still exist; see `cursor`.
+    /// resource limit, and no value was unreadable. Further pages may still exist; see `cursor`.
     public var isComplete: Bool { missing.isEmpty && reasons.isEmpty }
+    /// Whether the results are complete apart from `unreadableValues`.
+    package var coversAllPartitions: Bool { missing.isEmpty && reasons.isSubset(of: [.unreadable]) }
+    /// The number of keys in this page's range whose values were recognised as compressed but could
+    /// not be searched in full. `GrepQuery.Target.unreadableValues` lists them.
+    public var unreadableValues = 0
     /// Partitions that were not searched completely.
     package var missing: [Partition] = []
     /// The number of partitions, out of 1,024, that were not searched completely.

@@ -2,11 +2,12 @@
 /// their table as varints, then the table, then `bytes` unchanged.
 ///
 /// A row of the table is the version (16 bytes), then varints: the lengths of the key and of the
-/// lines, the numbers of matching lines and of matches, and the binary offset plus one, or 0.
+/// lines, the numbers of matching lines and of matches, the binary offset plus one or 0, and the
+/// encodings.
 extension HitList {
     /// The largest count that is accepted, so that sums of counts cannot overflow.
     private static let maxCount = ByteReader.maxCount
-    private static let minRowLength = 21
+    private static let minRowLength = 22
 
     package func write(to writer: inout ByteWriter) {
         var table: [UInt8] = []
@@ -21,6 +22,7 @@ extension HitList {
             table.append(varint: entry.totals.matchingLines)
             table.append(varint: entry.totals.matches)
             table.append(varint: entry.totals.binaryOffset.map { $0 + 1 } ?? 0)
+            table.append(varint: Int(entry.totals.encodings.rawValue))
         }
         var header: [UInt8] = []
         header.append(varint: count)
@@ -55,6 +57,7 @@ extension HitList {
         guard let words = unsafe table.read(count: 16), let keyLength = table.read(),
             let blockLength = table.read(), let matchingLines = table.read(),
             let matches = table.read(), let binary = table.read(),
+            let encodings = table.read().flatMap(UInt16.init(exactly:)),
             keyLength >= 1, keyLength <= Key.maxLength,
             Swift.max(matchingLines, matches, binary) <= maxCount,
             unsafe contents.read(count: keyLength) != nil,
@@ -64,7 +67,8 @@ extension HitList {
         let origin = unsafe words.loadUnaligned(fromByteOffset: 8, as: UInt64.self).littleEndian
         let totals = Totals(
             matchingLines: matchingLines, matches: matches,
-            binaryOffset: binary == 0 ? nil : binary - 1)
+            binaryOffset: binary == 0 ? nil : binary - 1,
+            encodings: GrepEncodings(rawValue: encodings))
         return unsafe Entry(
             Version(clock: HybridTimestamp(rawValue: clock), origin: origin), totals, start: start,
             keyLength: keyLength, lines: lines)

@@ -9,11 +9,16 @@ package struct HitList: Hashable, Sendable {
         package var matchingLines: Int
         package var matches: Int
         package var binaryOffset: Int?
+        package var encodings: GrepEncodings
 
-        package init(matchingLines: Int, matches: Int = 0, binaryOffset: Int? = nil) {
+        package init(
+            matchingLines: Int, matches: Int = 0, binaryOffset: Int? = nil,
+            encodings: GrepEncodings = []
+        ) {
             self.matchingLines = matchingLines
             self.matches = matches
             self.binaryOffset = binaryOffset
+            self.encodings = encodings
         }
     }
 
@@ -114,16 +119,19 @@ package struct HitList: Hashable, Sendable {
     }
 
     /// Appends a hit without lines.
-    package mutating func append(key: UnsafeRawBufferPointer, version: Version, matchingLines: Int)
-    {
+    package mutating func append(
+        key: UnsafeRawBufferPointer, version: Version, matchingLines: Int,
+        encodings: GrepEncodings = []
+    ) {
         _ = unsafe append(
-            key: key, version: version, Totals(matchingLines: matchingLines),
+            key: key, version: version, Totals(matchingLines: matchingLines, encodings: encodings),
             lines: UnsafeRawBufferPointer(start: nil, count: 0))
     }
 
     package mutating func append(_ hit: DocumentHit) {
         let totals = Totals(
-            matchingLines: hit.matchingLines, matches: hit.matches, binaryOffset: hit.binaryOffset)
+            matchingLines: hit.matchingLines, matches: hit.matches, binaryOffset: hit.binaryOffset,
+            encodings: hit.encodings)
         let isValid = unsafe HitLineCodec.encode(hit.lines).withUnsafeBytes { lines in
             unsafe hit.key.bytes.withUnsafeBytes {
                 unsafe append(key: $0, version: hit.version, totals, lines: lines)
@@ -212,6 +220,7 @@ extension HitList: RandomAccessCollection, ExpressibleByArrayLiteral {
         guard let lines else { preconditionFailure("the lines of hit \(index) are malformed") }
         return DocumentHit(
             key: key(at: index), version: entry.version, matchingLines: entry.totals.matchingLines,
-            matches: entry.totals.matches, lines: lines, binaryOffset: entry.totals.binaryOffset)
+            matches: entry.totals.matches, lines: lines, binaryOffset: entry.totals.binaryOffset,
+            encodings: entry.totals.encodings)
     }
 }

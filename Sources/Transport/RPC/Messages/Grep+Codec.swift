@@ -6,7 +6,7 @@ extension MsgpackWriter {
         let isExtended = query.consistency != .one || query.partitions != nil
         writeArray(count: isExtended ? 20 : query.database == nil ? 17 : 18)
         write(query.pattern)
-        write(UInt64(query.options.bits))
+        write(UInt64(query.options.bits | query.target.rawValue << 6))
         write(UInt64(query.output.rawValue))
         write(UInt64(query.binary.rawValue))
         write(count: query.contextBefore)
@@ -61,13 +61,14 @@ extension MsgpackWriter {
         writeArray(count: hits.count)
         hits.bytes.withUnsafeBytes { bytes in
             for hit in hits.entries {
-                writeArray(count: 6)
+                writeArray(count: 7)
                 write(binary: hit.key(in: bytes))
                 write(hit.version)
                 write(count: hit.totals.matchingLines)
                 write(count: hit.totals.matches)
                 write(binary: hit.lines(in: bytes))
                 write(optional: hit.totals.binaryOffset)
+                write(UInt64(hit.totals.encodings.rawValue))
             }
         }
     }
@@ -77,7 +78,7 @@ extension MsgpackWriter {
     }
 
     package mutating func write(_ summary: GrepSummary) {
-        writeArray(count: 7)
+        writeArray(count: 8)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(summary.reasons)
         write(summary.limitReached)
@@ -91,6 +92,7 @@ extension MsgpackWriter {
             for number in search.stats.fields { write(number) }
         }
         if let cursor = summary.cursor { write(cursor) } else { writeNil() }
+        write(count: summary.unreadableValues)
     }
 }
 
@@ -103,7 +105,7 @@ extension MsgpackReader {
             throw .invalid("an array of 17, 18 or 20 elements")
         }
         var query = GrepQuery(try readString())
-        query.options = try readOptions()
+        (query.options, query.target) = try readOptions()
         guard let output = GrepQuery.Output(rawValue: try readUInt8()) else {
             throw .invalid("a grep output mode")
         }
@@ -194,7 +196,7 @@ extension MsgpackReader {
     }
 
     mutating func readHit(into hits: inout HitList) throws(MsgpackError) {
-        try enterArray(6)
+        try enterArray(7)
         let key = try readSlice()
         guard (1...Key.maxLength).contains(key.count) else {
             throw .invalid("a key of 1 to \(Key.maxLength) bytes")
@@ -203,13 +205,17 @@ extension MsgpackReader {
         var totals = HitList.Totals(matchingLines: try readCount(), matches: try readCount())
         let lines = try readSlice()
         totals.binaryOffset = try readOptionalCount()
+        guard let encodings = UInt16(exactly: try readUInt()) else {
+            throw .invalid("a set of encodings")
+        }
+        totals.encodings = GrepEncodings(rawValue: encodings)
         guard hits.append(key: key, version: version, totals, lines: lines) else {
             throw .invalid("a valid block of matching lines")
         }
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
-        try enterArray(7)
+        try enterArray(8)
         var summary = GrepSummary()
         summary.missing = try readPartitions()
         summary.reasons = try readReasons()
@@ -220,6 +226,7 @@ extension MsgpackReader {
             try reader.readNodeSearch()
         }
         if try !readNilIfPresent() { summary.cursor = try readString() }
+        summary.unreadableValues = try readCount()
         return summary
     }
 
@@ -251,12 +258,16 @@ extension MsgpackReader {
         return numbers.map(Partition.init(number:))
     }
 
-    /// Reads the bit set of grep options. Unknown bits are rejected, because ignoring them would
-    /// change the meaning of the query.
-    private mutating func readOptions() throws(MsgpackError) -> GrepQuery.Options {
-        let bits = try readUInt8()
-        guard bits < 64 else { throw .invalid("known grep options") }
-        return GrepQuery.Options(bits: bits)
+    /// Reads six bits of grep options, and the target above them. Unknown bits are rejected,
+    /// because ignoring them would change the meaning of the query.
+    private mutating func readOptions() throws(MsgpackError) -> (
+        GrepQuery.Options, GrepQuery.Target
+    ) {
+        let bits = try readUInt()
+        guard let target = GrepQuery.Target(rawValue: UInt8(clamping: bits >> 6)) else {
+            throw .invalid("known grep options")
+        }
+        return (GrepQuery.Options(bits: UInt8(bits & 63)), target)
     }
 }
 

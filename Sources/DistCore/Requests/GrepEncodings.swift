@@ -1,0 +1,45 @@
+/// The encodings that a search removed from a value, and the reasons why it could not read all of
+/// the value.
+public struct GrepEncodings: OptionSet, Hashable, Sendable {
+    /// One bit for each member.
+    public let rawValue: UInt16
+
+    /// Creates a set from its bits.
+    public init(rawValue: UInt16) { self.rawValue = rawValue }
+
+    /// Base64 in the standard or the URL-safe alphabet (RFC 4648).
+    public static var base64: Self { Self(rawValue: 1 << 0) }
+    /// A zlib stream (RFC 1950).
+    public static var zlib: Self { Self(rawValue: 1 << 1) }
+    /// A gzip member (RFC 1952).
+    public static var gzip: Self { Self(rawValue: 1 << 2) }
+    /// A Zstandard frame (RFC 8878).
+    public static var zstd: Self { Self(rawValue: 1 << 3) }
+    /// An LZ4 frame, or an LZ4 block as GLIDE or phpredis store it.
+    public static var lz4: Self { Self(rawValue: 1 << 4) }
+    /// The escape sequences of JSON strings (RFC 8259).
+    public static var jsonEscapes: Self { Self(rawValue: 1 << 5) }
+    /// An xz stream, which is not searched.
+    public static var xz: Self { Self(rawValue: 1 << 6) }
+    /// A bzip2 stream, which is not searched.
+    public static var bzip2: Self { Self(rawValue: 1 << 7) }
+    /// A stream that breaks off, is corrupt or needs a dictionary.
+    public static var damaged: Self { Self(rawValue: 1 << 8) }
+    /// A value that expands beyond 16 MiB, or has more than three layers.
+    public static var oversized: Self { Self(rawValue: 1 << 9) }
+    /// The members that say why a part of a value was not searched.
+    public static var unreadable: Self { [.xz, .bzip2, .damaged, .oversized] }
+
+    /// Whether a part of the value was recognised but not searched.
+    public var isUnreadable: Bool { rawValue >= Self.xz.rawValue }
+
+    /// The stable names of the members, such as `base64`, `zlib` and `json-escapes`.
+    public var names: [String] {
+        Self.allNames.enumerated().filter { rawValue >> $0.offset & 1 == 1 }.map(\.element)
+    }
+
+    private static let allNames = [
+        "base64", "zlib", "gzip", "zstd", "lz4", "json-escapes", "xz", "bzip2", "damaged",
+        "oversized",
+    ]
+}
