@@ -98,8 +98,9 @@ let package = Package(
         library("Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON"], with: inlining),
         library("DataTypes", safe: true, ["GrepvineDistCore"], with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
+        library("Compression", ["CCompression", "CZlib"]),
         library(
-            "Search", safe: true, ["GrepvineDistCore", "GrepvineDocuments"],
+            "Search", safe: true, ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression"],
             with: alwaysOptimised),
         // Edges: memory and sockets.
         library("Storage", ["GrepvineDistCore", "CPOSIX", "CLinux"], with: inlining),
@@ -165,6 +166,7 @@ let package = Package(
         .target(
             name: "CLua", path: "Sources/CLua",
             linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
+        .systemLibrary(name: "CCompression", path: "Sources/CCompression"),
         // Needs only libcurl's headers: the library is loaded at run time (docs/decisions/0108).
         .target(name: "CCurl", path: "Sources/CCurl"),
         // The C file embeds the folder (docs/decisions/0113).
@@ -184,7 +186,7 @@ let package = Package(
         .testTarget(
             name: "NodeTestSupport", dependencies: nodeModules + ["GrepvineScripting"],
             path: "Tests/NodeTestSupport", swiftSettings: unoptimised),
-        tests("Scan", nodeModules + ["NodeTestSupport"]),
+        tests("Scan", nodeModules + ["NodeTestSupport", "CCompression", "CZlib"]),
         tests("Engine", nodeModules + ["NodeTestSupport"]),
         tests("Frontends", nodeModules + ["NodeTestSupport"]),
         tests("Scripting", nodeModules + ["NodeTestSupport", "GrepvineScripting"]),

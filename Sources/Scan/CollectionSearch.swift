@@ -18,6 +18,8 @@ struct CollectionSearch {
     private var selectedBytes = 0
     private var hasElements = false
     private var lastDecoded: (part: Int, elements: DecodedElements)?
+    /// The forms that the elements in `lastDecoded` may have.
+    private var forms: ValueForms = []
     private var hit: DocumentHit
 
     /// No more elements are selected, and no more context is added, after this many bytes. The hit
@@ -36,7 +38,8 @@ struct CollectionSearch {
     }
 
     /// Returns the collection's hit, or nil if it has none or a chunk is missing. The node has
-    /// reported the partition of a missing chunk before the search started.
+    /// reported the partition of a missing chunk before the search started. If an element is
+    /// unreadable, there is a hit even without matching lines.
     ///
     /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
     mutating func run(
@@ -54,9 +57,10 @@ struct CollectionSearch {
         }
         if query.output == .keysWithoutMatch {
             let passesFilter = hasElements || query.filter.jsonPath == nil
-            hit.matchingLines = hit.matchingLines == 0 && passesFilter ? 1 : 0
+            hit.matchingLines =
+                hit.matchingLines == 0 && passesFilter && !hit.encodings.isUnreadable ? 1 : 0
         }
-        guard hit.matchingLines > 0 else { return nil }
+        guard hit.matchingLines > 0 else { return hit.encodings.isUnreadable ? hit : nil }
         guard query.output == .lines else { return hit }
         return collectLines(&matcher, &locator) ? hit : nil
     }
@@ -67,9 +71,38 @@ struct CollectionSearch {
     ) -> DecodedElements? {
         if let lastDecoded, lastDecoded.part == index { return lastDecoded.elements }
         guard !matcher.pollStop(), let text = reader.text(index, &locator) else { return nil }
-        let decoded = DecodedElements(text, of: reader.type, at: time, where: matcher.valueFilter)
+        forms = query.decodesValues ? text.withUnsafeBytes(ValueForms.init(ofStoredElements:)) : []
+        var failures: GrepEncodings = []
+        let (filter, isEncoded) = (matcher.jsonFilter, forms.contains(.encoded))
+        func passesFilter(_ value: [UInt8]) -> Bool {
+            if filter.matches(value.span.bytes) { return true }
+            guard isEncoded, value.withUnsafeBytes(ValueForms.init(of:)).contains(.encoded),
+                !matcher.pollStop()
+            else { return false }
+            let decoded = value.withUnsafeBytes { DecodedValue($0) }
+            failures.formUnion(decoded.failures)
+            return filter.matches(decoded)
+        }
+        let decoded = withoutActuallyEscaping(passesFilter) {
+            [type = reader.type, time, hasPath = query.filter.jsonPath != nil] in
+            DecodedElements(text, of: type, at: time, where: hasPath ? $0 : nil)
+        }
+        hit.encodings.formUnion(failures)
         lastDecoded = (index, decoded)
         return decoded
+    }
+
+    /// Returns the text in which an element is searched, and whether it has a matching line.
+    /// Returns nil if that text is the stored one.
+    private func text(
+        of element: DecodedElements.Element, in decoded: DecodedElements,
+        _ matcher: inout LineMatcher
+    ) -> (text: DecodedText, isMatch: Bool)? {
+        guard !forms.isEmpty, !matcher.isStopped else { return nil }
+        if forms.contains(.encoded), let value = decoded.decodedValue(of: element) {
+            return matcher.pollStop() ? nil : matcher.text(of: value)
+        }
+        return decoded.withBytes(of: element) { matcher.respell($0) }.map { ($0, true) }
     }
 
     private mutating func select(
@@ -83,16 +116,28 @@ struct CollectionSearch {
             let (first, end) = (next, decoded.end(of: element))
             while next < offsets.count, offsets[next] < end { next += 1 }
             let number = part.lines.lowerBound + element.line
-            guard (next > first) != query.options.inverted, number > position?.line ?? 0
-            else { continue }
+            guard number > position?.line ?? 0, selectedBytes <= Self.maxSelectedBytes else {
+                continue
+            }
+            let found = text(of: element, in: decoded, &matcher)
+            let encodings = found?.text.encodings ?? []
+            hit.encodings.formUnion(encodings.intersection(.unreadable))
+            guard selects(isMatch: found?.isMatch ?? (next > first), encodings) else { continue }
+            hit.encodings.formUnion(encodings)
             hit.matchingLines += 1
             if query.output == .lines {
                 selected.append(number)
-                selectedBytes += element.range.count + 1
+                selectedBytes += (found?.text.bytes.count ?? element.range.count) + 1
             } else if query.output == .matchCounts {
-                hit.matches += max(1, matcher.matchRanges(in: decoded.lines(of: element)).count)
+                let lines = found?.text.bytes ?? decoded.lines(of: element)
+                hit.matches += max(1, matcher.matchRanges(in: lines).count)
             }
         }
+    }
+
+    private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {
+        if query.target == .unreadableValues { return encodings.isUnreadable }
+        return query.options.inverted ? !isMatch && !encodings.isUnreadable : isMatch
     }
 
     /// Adds the selected elements and their context to the hit. Returns false if that failed.
@@ -111,15 +156,16 @@ struct CollectionSearch {
                 guard window.overlaps(number..<number + 1) else { continue }
                 var isMatch = window.isSelected(number)
                 guard isMatch || bytes <= Self.maxSelectedBytes else { continue }
-                bytes += element.range.count + 1
-                let lines = decoded.lines(of: element)
+                let text = text(of: element, in: decoded, &matcher)?.text.bytes
+                let lines = text ?? decoded.lines(of: element)
+                bytes += lines.count
                 // As in a string, trailing context that matches is marked but not counted.
                 if isAtLimit, number > lastSelected {
                     let isEmpty = matcher.matchingLineOffsets(in: lines).isEmpty
                     isMatch = isEmpty == query.options.inverted
                 }
                 let line = DocumentHit.Line(
-                    element: Array(decoded.text[element.range]), number: number,
+                    element: text ?? Array(decoded.text[element.range]), number: number,
                     offset: part.offset + element.offset, isMatch: isMatch,
                     matches: isMatch == query.options.inverted ? [] : matcher.matchRanges(in: lines)
                 )

@@ -2,13 +2,16 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// A string that matches the query, or a collection that may.
+/// A document that matches the query, or may.
 struct MatchedDocument {
     /// The document's record. It points into a segment of the search task's snapshot, which stays
     /// alive as long as the task.
     let record: RecordView
-    /// The number of matching lines, or 1 when the query does not count lines.
+    /// The number of matching lines, or 1 when the query does not count lines. It is 0 for a string
+    /// that the index knows to be unreadable and without a match.
     let lineCount: Int
+    /// The forms of a string to search again when its hit is built; nil if the stored bytes suffice.
+    var forms: ValueForms?
 }
 
 /// Decides which records match a query, and accounts for the work (rule G3). Collections are not
@@ -33,6 +36,8 @@ struct DocumentScanner {
     /// Whether the scan counts only the bytes of a candidate chunk that it has read, and the chunk
     /// counts in full when its collection is searched. A search with a limit searches few of them.
     let countsChunksWhenSearched: Bool
+    let decodesValues: Bool
+    private let target: GrepQuery.Target
     private let requiresMatchingLine: Bool
     private let hasFilter: Bool
     private let maxBytes: UInt64
@@ -53,7 +58,8 @@ struct DocumentScanner {
         requiresMatchingLine = task.query.requiresMatchingLine
         countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine
         hasFilter = task.query.filter.jsonPath != nil
-        seeksChunks = requiresMatchingLine && task.hasCollections
+        (decodesValues, target) = (task.query.decodesValues, task.query.target)
+        seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
         elementPrefilter = matcher.elementPrefilter
         locator = RecordLocator(task.snapshot)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
@@ -99,15 +105,25 @@ struct DocumentScanner {
 
     /// Searches a record that the search covers. The result is meaningless if `hasEnded`.
     ///
-    /// - Parameter slices: The only ranges of the segment that may hold a matching line, or nil to
-    ///   search the entire value.
+    /// - Parameters:
+    ///   - forms: The forms of the value, if an index has recorded them.
+    ///   - slices: The only ranges of the segment that may hold a matching line, or nil to search
+    ///     the entire value.
     mutating func inspect(
-        _ record: RecordView, of segment: borrowing SegmentSnapshot, slices: [Range<Int>]? = nil
+        _ record: RecordView, of segment: borrowing SegmentSnapshot, forms: ValueForms? = nil,
+        slices: [Range<Int>]? = nil
     ) -> MatchedDocument? {
         guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
+        if target == .keys { return inspectKey(of: record) }
         if slices == nil { work.scannedBytes += UInt64(record.size) }
-        if record.holdsElements { return inspectElements(record) }
+        let forms = decodesValues ? forms ?? record.valueForms : []
+        if target == .unreadableValues, !forms.contains(.encoded) { return nil }
+        if record.holdsElements { return inspectElements(record, forms) }
         work.documents += 1
+        if !forms.isEmpty, needsDecoding(record, forms, slices, of: segment) {
+            return MatchedDocument(record: record, lineCount: 1, forms: forms)
+        }
+        if forms.contains(.encoded) { return nil }
         if sample != nil { learn(from: record) }
         guard requiresMatchingLine else {
             return matcher.hasMatch(in: record.value.bytes)
@@ -120,6 +136,34 @@ struct DocumentScanner {
         guard lineCount > 0, !hasFilter || matcher.passesFilter(record.value.bytes)
         else { return nil }
         return MatchedDocument(record: record, lineCount: lineCount)
+    }
+
+    private mutating func inspectKey(of record: RecordView) -> MatchedDocument? {
+        work.scannedBytes += UInt64(record.keyLength)
+        work.documents += 1
+        let name = LineMatcher.name(of: record.key)
+        return matcher.hasMatch(in: name.bytes)
+            ? MatchedDocument(record: record, lineCount: 1, forms: []) : nil
+    }
+
+    /// Returns whether an encoded string may have a hit or is unreadable, or whether escapes hide a
+    /// match in another string.
+    @inline(never)
+    private mutating func needsDecoding(
+        _ record: RecordView, _ forms: ValueForms, _ slices: [Range<Int>]?,
+        of segment: borrowing SegmentSnapshot
+    ) -> Bool {
+        if let slices {
+            let bytes = segment.bytes
+            if forms.contains(.encoded), countLines(in: slices, of: segment) > 0 { return true }
+            return forms.contains(.escaped)
+                && slices.contains { matcher.respell(.init(rebasing: bytes[$0])) != nil }
+        }
+        guard forms.contains(.encoded) else { return matcher.respell(record.value) != nil }
+        let decoded = DecodedValue(record.value)
+        work.scannedBytes += UInt64(decoded.size)
+        bytesUntilPoll -= decoded.failures.isEmpty ? decoded.size : Self.pollInterval
+        return !decoded.failures.isEmpty || matcher.textToSearch(in: decoded) != nil
     }
 
     private mutating func countLines(
@@ -135,9 +179,11 @@ struct DocumentScanner {
     }
 
     /// Returns a small collection or a root that may match, and notes a chunk that may.
-    private mutating func inspectElements(_ record: RecordView) -> MatchedDocument? {
+    private mutating func inspectElements(_ record: RecordView, _ forms: ValueForms)
+        -> MatchedDocument?
+    {
         var offset = 0
-        if let elementPrefilter {
+        if forms.isEmpty, let elementPrefilter {
             guard
                 let candidate = elementPrefilter.next(
                     in: record.value, from: 0, to: record.valueLength)
@@ -191,14 +237,6 @@ struct DocumentScanner {
             return verifyIntegrity(record, of: segment) ? record : nil
         }
         return nil
-    }
-
-    /// Returns whether a document that no scan has inspected may match.
-    mutating func mayMatch(_ record: RecordView) -> Bool {
-        work.scannedBytes += UInt64(record.size)
-        if record.holdsElements { return true }
-        work.documents += 1
-        return matcher.hasMatch(in: record.value.bytes)
     }
 
     /// Searches a collection for `task`, which may be a later task that shares this scan.

@@ -6,7 +6,7 @@ import GrepvineStorage
 /// partitions and key range, in key order and one window of them at a time.
 struct IndexScan {
     private let index: TrigramIndexView
-    private let candidates: BlockSet
+    private let candidates: TrigramPlan.Candidates
     /// The ranges of the document table that are still to be visited, the next one last.
     private var ranges: [Range<Int>]
     private var window: [IndexedDocument] = []
@@ -17,8 +17,8 @@ struct IndexScan {
     private static let maxWindowSize = 256
     /// The first window of a search with a limit, which may need few documents of each segment.
     private static let minWindowSize = 4
-    /// How many documents ahead of the search the processor loads, and how much of each.
-    private static let (prefetchDistance, prefetchLines) = (24, 8)
+    /// How many documents ahead of the search the processor loads.
+    private static let prefetchDistance = 24
 
     init(
         _ index: TrigramIndexView, of segment: SegmentSnapshot, _ plan: TrigramPlan?,
@@ -28,7 +28,7 @@ struct IndexScan {
         let ranges = Self.ranges(in: index, of: segment, task)
         candidates =
             plan?.candidates(among: ranges, in: index)
-            ?? BlockSet(blockCount: index.blockCount, [0..<index.blockCount])
+            ?? .init(BlockSet(blockCount: index.blockCount, [0..<index.blockCount]))
         self.ranges = ranges.reversed()
         windowSize =
             task.query.limit != nil
@@ -92,7 +92,8 @@ struct IndexScan {
         // A window lies within one range, so that all chunks are inspected before the first match.
         while window.isEmpty, var range = ranges.popLast() {
             index.takeDocuments(
-                from: &range, among: candidates, in: partitions, limit: windowSize, into: &window)
+                from: &range, among: candidates.blocks, in: partitions, limit: windowSize,
+                into: &window)
             if !range.isEmpty { ranges.append(range) }
         }
         // A file is read in its own order, and in few passes.
@@ -107,9 +108,7 @@ struct IndexScan {
     private func prefetch(_ position: Int, in segment: borrowing SegmentSnapshot) {
         guard position < window.count else { return }
         let document = window[position]
-        segment.prefetch(
-            at: Int(document.offset), lines: min(document.attributes.cacheLines, Self.prefetchLines)
-        )
+        segment.prefetch(at: Int(document.offset), lines: document.attributes.cacheLines)
     }
 
     @inline(__always)
@@ -117,19 +116,29 @@ struct IndexScan {
         _ record: RecordView, _ document: IndexedDocument, of segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner
     ) -> MatchedDocument? {
-        guard document.attributes.isSliced, scanner.task.query.requiresMatchingLine else {
+        let (forms, number) = (document.attributes.forms, Int(document.number))
+        let isEncoded = forms.contains(.encoded) && scanner.decodesValues
+        guard document.attributes.isSliced, scanner.task.query.requiresMatchingLine,
+            !isEncoded || !candidates.matching.contains(number)
+        else {
             scanner.work.candidateBlocks += 1
-            return scanner.inspect(record, of: segment)
+            return scanner.inspect(record, of: segment, forms: forms)
         }
-        let slices = candidateSlices(of: Int(document.number))
+        let slices = candidateSlices(of: number)
         scanner.work.candidateBlocks += UInt64(slices?.count ?? 1)
-        return slices?.isEmpty == true ? nil : scanner.inspect(record, of: segment, slices: slices)
+        if slices?.isEmpty != true,
+            let match = scanner.inspect(record, of: segment, forms: forms, slices: slices)
+        {
+            return match
+        }
+        guard isEncoded, candidates.unreadable?.contains(number) == true else { return nil }
+        return MatchedDocument(record: record, lineCount: 0)
     }
 
     /// Returns the byte ranges of a document's candidate slices, or nil if the index is corrupt.
     private func candidateSlices(of document: Int) -> [Range<Int>]? {
         var slices: [Range<Int>] = []
-        for block in index.sliceBlocks(of: document) where candidates.contains(block) {
+        for block in index.sliceBlocks(of: document) where candidates.blocks.contains(block) {
             guard let slice = index.slice(block) else { return nil }
             slices.append(slice.range)
         }

@@ -13,6 +13,8 @@ package struct SnapshotSearch {
     private var nextDocument = 0
     private var matchingLines = 0
     private var documents = 0
+    /// The number of `documents` that are only reported as unreadable, and fill no page.
+    private var unreadable = 0
 
     /// The target size of one batch, in bytes.
     private static let batchBytes = 256 << 10
@@ -78,7 +80,9 @@ package struct SnapshotSearch {
                     return finalReport(.byteLimitReached, batch.hits)
                 }
                 steps += 1
-                let isLong = match.record.holdsElements || match.record.valueLength > 4096
+                let isLong =
+                    match.record.holdsElements || match.record.valueLength > 4096
+                    || match.forms?.contains(.encoded) == true
                 if scanner.matcher.isStopped || (isLong || steps % Self.hitsPerPoll == 0) && poll()
                 {
                     break scanning
@@ -106,7 +110,9 @@ package struct SnapshotSearch {
                 guard let record = scanner.record(at: location) else {
                     return .rejection(task.id, .unavailable)
                 }
-                if task.isInScope(record, scanner.selector), scanner.mayMatch(record) {
+                if task.isInScope(record, scanner.selector) {
+                    scanner.work.scannedBytes += UInt64(record.size)
+                    if !record.holdsElements { scanner.work.documents += 1 }
                     search(record, into: &batch)
                 }
                 if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
@@ -157,8 +163,10 @@ package struct SnapshotSearch {
 
     private mutating func countLastHit(of batch: inout Batch) {
         batch.hits.anticipate(maxBytes: Self.batchBytes, maxHits: batch.maxHits)
-        matchingLines += batch.hits.entries[batch.hits.count - 1].totals.matchingLines
+        let lines = batch.hits.entries[batch.hits.count - 1].totals.matchingLines
+        matchingLines += lines
         documents += 1
+        if lines == 0 { unreadable += 1 }
     }
 
     /// Whether this node alone has found more results than the query's cluster-wide limit, so that
@@ -166,7 +174,7 @@ package struct SnapshotSearch {
     /// can tell.
     private var limitReached: Bool {
         guard let limit = task.query.limit, task.query.consistency == .one else { return false }
-        return (task.query.output == .lines ? matchingLines : documents) > limit
+        return (task.query.output == .lines ? matchingLines : documents - unreadable) > limit
     }
 
     /// The maximum number of documents in the next batch. A search that does not stop at the
@@ -190,7 +198,13 @@ package struct SnapshotSearch {
         let record = match.record
         guard !hasExpired(record) else { return true }
         let wasScanned = task.query.requiresMatchingLine
-        if record.holdsElements {
+        if let forms = match.forms {
+            search(record, forms: forms, into: &batch)
+        } else if match.lineCount == 0 {
+            batch.hits.append(
+                key: record.key, version: record.version, matchingLines: 0, encodings: .unreadable)
+            countLastHit(of: &batch)
+        } else if record.holdsElements {
             let needsBudget = record.contentType.isChunked && scanner.countsChunksWhenSearched
             guard !needsBudget || scanner.hasBudgetLeft() else { return false }
             add(scanner.searchCollection(record, for: task, wasScanned: wasScanned), to: &batch)
@@ -199,7 +213,10 @@ package struct SnapshotSearch {
                 key: record.key, version: record.version, matchingLines: match.lineCount)
             countLastHit(of: &batch)
         } else {
-            search(record, into: &batch)
+            let isHit = scanner.matcher.search(
+                record.value.bytes, key: record.key, version: record.version, after: task.position,
+                hasPassedFilter: true, into: &batch.hits)
+            if isHit { countLastHit(of: &batch) }
         }
         return true
     }
@@ -211,13 +228,16 @@ package struct SnapshotSearch {
     }
 
     /// Searches a document and adds its hit, if it has one and the search was not stopped.
-    private mutating func search(_ record: RecordView, into batch: inout Batch) {
-        if record.holdsElements {
+    private mutating func search(
+        _ record: RecordView, forms: ValueForms? = nil, into batch: inout Batch
+    ) {
+        if record.holdsElements, task.query.target != .keys {
             return add(scanner.searchCollection(record, for: task, wasScanned: false), to: &batch)
         }
         let isHit = scanner.matcher.search(
-            record.value.bytes, key: record.key, version: record.version, after: task.position,
-            hasPassedFilter: true, into: &batch.hits)
+            value: record.value, forms: forms, key: record.key, version: record.version,
+            after: task.position,
+            into: &batch.hits)
         if isHit { countLastHit(of: &batch) }
     }
 }

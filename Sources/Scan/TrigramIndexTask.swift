@@ -1,4 +1,3 @@
-import GrepvineDataTypes
 import GrepvineDistCore
 package import GrepvineSearch
 package import GrepvineStorage
@@ -38,12 +37,16 @@ package struct TrigramIndexTask: Sendable {
             }
             offset += record.size
         }
+        var decodedBytes = 0
         let parts = builder.finish(
-            maxBytes: max(segment.tail / Self.bytesPerIndexByte, Self.minBlocksOfIndex * blockSize),
+            maxBytes: maxIndexBytes(decodedBytes: decodedBytes),
             decode: { offset in
                 let record = segment.record(at: offset)
-                guard segment.isIntact(record) else { return [] }
-                return DecodedElements.textToIndex(of: Array(record.value), record.contentType)
+                guard segment.isIntact(record) else { return ([], true) }
+                let decoded = record.textToIndex()
+                decodedBytes += max(
+                    0, decoded.text.count - (record.holdsElements ? record.size : 0))
+                return decoded
             }, shouldStop: shouldStop)
         // The file may have been damaged during the build.
         if segment.isCold, !Self.isIntact(segment) {
@@ -53,6 +56,12 @@ package struct TrigramIndexTask: Sendable {
         return IndexBuildResult(
             order: order,
             index: SerializedSearchIndex(parts: parts.all, covered: segment.tail, in: directory))
+    }
+
+    /// Decoded text adds to the size that the index may have, but at most triples it.
+    private func maxIndexBytes(decodedBytes: Int) -> Int {
+        let text = order.snapshot.tail + min(decodedBytes, 2 * order.snapshot.tail)
+        return max(text / Self.bytesPerIndexByte, Self.minBlocksOfIndex * blockSize)
     }
 
     private static func isIntact(_ segment: SegmentSnapshot) -> Bool {
@@ -70,7 +79,8 @@ package struct TrigramIndexTask: Sendable {
         let length = record.contentType == .chunkByName ? 0 : record.valueLength
         return IndexInput(
             record: offset..<offset + record.size, key: key..<key + record.keyLength,
-            value: record.holdsElements ? nil : value..<value + length, partition: record.partition)
+            value: record.holdsElements ? nil : value..<value + length, partition: record.partition,
+            forms: record.valueForms)
     }
 
     /// An index may take one byte for this many bytes of the segment, or the size of a few blocks

@@ -24,6 +24,7 @@ struct LineFinder: Sendable {
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
     let hasNoAssertions: Bool
+    let significantEscapes: SignificantEscapes
     private let automaton: GlushkovNFA
     /// The lazy DFA, or nil if the search strategy never needs it.
     private var dfa: LazyDFA?
@@ -89,6 +90,7 @@ struct LineFinder: Sendable {
             && RequiredLiterals(syntax).exact == [.empty]
         maxMatchLength = syntax.maxMatchLength
         hasNoAssertions = !syntax.hasAssertions
+        significantEscapes = SignificantEscapes(syntax)
         automaton = try GlushkovNFA(syntax)
         if automaton.matchesEveryLine {
             strategy = .everyLine

@@ -29,12 +29,6 @@ extension LineMatcher {
         }
     }
 
-    /// The query's JSON filter as a test of one value, or nil if the query has none.
-    package var valueFilter: (([UInt8]) -> Bool)? {
-        guard !jsonFilter.isEmpty else { return nil }
-        return { [filter = jsonFilter] value in unsafe filter.matches(value.span.bytes) }
-    }
-
     private func splitAtNUL(_ text: [UInt8]) -> [UInt8] {
         query.endsLinesAtNUL && text.contains(0) ? text.map { $0 == 0 ? 10 : $0 } : text
     }

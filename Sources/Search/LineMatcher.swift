@@ -11,7 +11,7 @@ package import GrepvineDistCore
 /// `$^`, which matches an empty line as it does in grep.
 package struct LineMatcher: Sendable {
     let query: GrepQuery
-    private(set) var jsonFilter = JSONFilter()
+    package private(set) var jsonFilter = JSONFilter()
     var finder: LineFinder
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
@@ -65,14 +65,16 @@ package struct LineMatcher: Sendable {
     ///   which then is not parsed again.
     package mutating func search(
         _ document: RawSpan, key: UnsafeRawBufferPointer, version: Version,
-        after position: GrepPosition?, hasPassedFilter: Bool = false, into hits: inout HitList
+        after position: GrepPosition?, hasPassedFilter: Bool = false, encodings: GrepEncodings = [],
+        into hits: inout HitList
     ) -> Bool {
         // The filter runs before any line is collected, and parses the document at most once.
         guard hasPassedFilter || jsonFilter.isEmpty || hasMatch(in: document) else { return false }
         self.position = unsafe Self.progress(in: key, at: position)
         defer { self.position = nil }
         let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }
-        guard let totals, !isStopped else { return false }
+        guard var totals, !isStopped else { return false }
+        totals.encodings = encodings
         let isValid = unsafe block.withUnsafeBytes {
             unsafe hits.append(key: key, version: version, totals, lines: $0)
         }

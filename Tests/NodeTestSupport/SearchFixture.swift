@@ -107,17 +107,18 @@ final class SearchFixture {
         after: Key? = nil
     ) throws -> [DocumentHit] {
         var matcher = try LineMatcher(query)
-        var hits: [DocumentHit] = []
+        var hits = HitList()
         for key in documents.keys.sorted() {
             guard partitions.contains(Partition(of: key)), after.map({ $0 < key }) ?? true,
                 key.bytes.starts(with: query.keyPrefix), let document = documents[key]
             else { continue }
-            if let hit = matcher.search(
-                document.value.span.bytes, key: key, version: document.version)
-            {
-                hits.append(hit)
+            key.bytes.withUnsafeBytes { key in
+                _ = document.value.withUnsafeBytes {
+                    matcher.search(
+                        value: $0, key: key, version: document.version, after: nil, into: &hits)
+                }
             }
         }
-        return hits
+        return Array(hits)
     }
 }

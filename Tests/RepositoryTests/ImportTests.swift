@@ -21,7 +21,8 @@ enum ImportGraph {
         "Gossip": core,
         "JSON": core,
         "Documents": json,
-        "Search": json.union(["GrepvineDocuments"]),
+        "Compression": ["CCompression", "CZlib", "Synchronization"],
+        "Search": json.union(["GrepvineDocuments", "GrepvineCompression"]),
         "Storage": core.union(system),
         "Transport": json.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.

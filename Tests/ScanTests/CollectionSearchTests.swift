@@ -82,6 +82,29 @@ struct CollectionSearchTests {
         return found.flatMap(\.lines).map { String(decoding: $0.bytes, as: UTF8.self) }
     }
 
+    @Test("each element is decoded, and an unreadable one is reported", arguments: types, [2, 100])
+    func encodedElements(_ type: String, count: Int) throws {
+        let xz = String(decoding: ValueEncoding.base64.encode(ValueEncoding.xz), as: UTF8.self)
+        let json = #"{"name":"Zo\u00eb"}"#
+        let readable = [ValueEncoding.base64OfZlib.string(json), json] + Self.filler(count)
+        let fixture = Self.fixture(
+            Self.store(readable, as: type)
+                + Self.store([xz] + Self.filler(count), as: type, key: "x"))
+        func counts(_ pattern: String, _ change: (inout GrepQuery) -> Void) throws -> [String] {
+            var query = GrepQuery(pattern)
+            change(&query)
+            let hits = try Self.hits(query, fixture)
+            #expect(try hits == Self.hits(query, fixture, withIndex: false))
+            return hits.map { "\($0.key) \($0.matchingLines)" }
+        }
+        #expect(try Self.lines(GrepQuery("Zoë"), fixture).count { $0.contains("Zoë") } == 2)
+        #expect(try counts("") { $0.filter.jsonPath = #"$.name == "Zoë""# } == ["c 2", "x 0"])
+        #expect(try counts("Zoë") { $0.options.inverted = true } == ["c \(count)", "x \(count)"])
+        #expect(try counts("Zoë") { $0.output = .keysWithoutMatch } == ["x 0"])
+        #expect(try counts("") { ($0.target, $0.output) = (.unreadableValues, .keys) } == ["x 1"])
+        #expect(try counts("c") { $0.target = .keys } == ["c 1"])
+    }
+
     @Test(
         "a chunked collection gives the hits of its text stored as one string",
         arguments: ["list", "set", "hash", "zset"])

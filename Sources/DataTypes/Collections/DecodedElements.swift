@@ -15,11 +15,14 @@ package struct DecodedElements {
         package let offset: Int
         /// The element's bytes in `text`.
         package let range: Range<Int>
+        fileprivate let columns: Range<Int>
     }
 
     /// The elements in order. A line feed follows each one that does not end with a line feed.
     package private(set) var text: [UInt8] = []
     package private(set) var elements: [Element] = []
+    /// The ranges in `text` of the members, fields and values of all elements.
+    private var columns: [Range<Int>] = []
     /// The ranges in `text` of the values of the element that was decoded last.
     private var values: [Range<Int>] = []
 
@@ -39,14 +42,17 @@ package struct DecodedElements {
         text.reserveCapacity(lines.count)
         var (offset, line) = (0, 0)
         while offset < lines.count {
-            let start = text.count
+            let (start, firstColumn) = (text.count, columns.count)
             var end = offset
             let expiry = appendElement(of: lines, at: &end, type)
             var isKept = type != .stream || lines[offset] != UInt8(ascii: "@")
             if let expiry, let time, expiry <= time { isKept = false }
             if isKept, let accepts { isKept = hasValue(where: accepts) }
             if isKept {
-                elements.append(Element(line: line, offset: offset, range: start..<text.count))
+                elements.append(
+                    Element(
+                        line: line, offset: offset, range: start..<text.count,
+                        columns: firstColumn..<columns.count))
                 if text.count == start || text.last != Self.lineFeed { text.append(Self.lineFeed) }
             } else {
                 text.removeLast(text.count - start)
@@ -55,15 +61,21 @@ package struct DecodedElements {
         }
     }
 
-    /// Returns text that contains the elements of one record, which may be a chunk or a root.
-    package static func textToIndex(of value: [UInt8], _ type: ContentType) -> [UInt8] {
+    /// Returns the places of an element's member, fields and values within its bytes.
+    package func columns(of element: Element) -> [Range<Int>] {
+        let start = element.range.lowerBound
+        return columns[element.columns].map { $0.lowerBound - start..<$0.upperBound - start }
+    }
+
+    /// Returns the possible readings of one record, which may be a chunk or a root.
+    package static func readings(of value: [UInt8], _ type: ContentType) -> [DecodedElements] {
         guard type == .chunk else {
-            return type.isChunkedTable ? [] : Self(value, of: type.unchunked).text
+            return type.isChunkedTable ? [] : [Self(value, of: type.unchunked)]
         }
         // A chunk does not record the type of its collection. Only streams decode differently, and
         // the name of a hash field can look like an entry's ID, so such a chunk is decoded twice.
         let mayBeStream = StreamID(value.prefix { $0 != tab }) != nil
-        return Self(value, of: .hash).text + (mayBeStream ? Self(value, of: .stream).text : [])
+        return [Self(value, of: .hash)] + (mayBeStream ? [Self(value, of: .stream)] : [])
     }
 
     private func hasValue(where accepts: ([UInt8]) -> Bool) -> Bool {
@@ -77,6 +89,7 @@ package struct DecodedElements {
     ) -> WallTime? {
         values.removeAll(keepingCapacity: true)
         let name = Self.appendColumn(of: lines, at: &index, to: &text)
+        columns.append(name)
         if type != .hash, type != .stream { values.append(name) }
         guard Self.skipTab(in: lines, at: &index) else { return nil }
         if type == .stream {
@@ -84,6 +97,7 @@ package struct DecodedElements {
         } else {
             text.append(Self.tab)
             let value = Self.appendColumn(of: lines, at: &index, to: &text)
+            columns.append(value)
             if type == .hash { values.append(value) }
         }
         guard Self.skipTab(in: lines, at: &index) else { return nil }
@@ -98,6 +112,7 @@ package struct DecodedElements {
         while index < fields.count {
             text.append(Self.tab)
             let range = Self.appendColumn(of: fields, at: &index, to: &text)
+            columns.append(range)
             if isValue { values.append(range) }
             (index, isValue) = (index + 1, !isValue)
         }

@@ -18,7 +18,7 @@ struct ChunkPresenceCheck {
         in store: borrowing RecordStore
     ) -> PartitionSet {
         var incomplete = PartitionSet()
-        guard !query.selectsEveryDocument else { return incomplete }
+        guard !query.selectsEveryDocument, query.target != .keys else { return incomplete }
         unverified.formUnion(store.collections.roots(changedAfter: lastChange))
         lastChange = store.collections.lastChange
         guard !unverified.isEmpty else { return incomplete }

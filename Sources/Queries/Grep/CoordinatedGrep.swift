@@ -176,23 +176,35 @@ package struct CoordinatedGrep {
     }
 
     /// Removes and returns up to one batch of hits in key order, stopping at the end of the page or
-    /// where a replica could still deliver an earlier key.
+    /// where a replica could still deliver an earlier key. Entries that only report an unreadable
+    /// value are counted instead of returned.
     mutating func take() -> HitList {
         var hits = HitList()
         var lastLine = 0
+        var lastUnreadable: Key?
         let usesWindow = isAtQuorum && confirming == nil
         while !isFull(hits), !isDone,
             usesWindow ? window.moveNext(to: &hits) : merger.moveNext(to: &hits)
         {
-            if let line = admitLast(of: &hits) {
-                lastLine = line
+            let totals = hits.entries[hits.count - 1].totals
+            let isUnreadable =
+                totals.encodings.isUnreadable && confirming == nil && query.target == .values
+            if isUnreadable, totals.matchingLines == 0, !summary.limitReached {
+                summary.unreadableValues += 1
+                lastUnreadable = hits.lastKey
+                hits.removeLast()
+            } else if let line = admitLast(of: &hits) {
+                if isUnreadable { summary.unreadableValues += 1 }
+                (lastLine, lastUnreadable) = (line, nil)
                 hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
             } else {
                 hits.removeLast()
                 endPage()
             }
         }
-        if let key = hits.lastKey, let lines = hits.entries.last?.totals.matchingLines {
+        if let lastUnreadable {
+            position = GrepPosition(key: lastUnreadable, line: 0, matchingLines: 0)
+        } else if let key = hits.lastKey, let lines = hits.entries.last?.totals.matchingLines {
             let earlier = start?.key == key ? start?.matchingLines ?? 0 : 0
             position = GrepPosition(key: key, line: lastLine, matchingLines: earlier + lines)
         }
@@ -245,6 +257,7 @@ package struct CoordinatedGrep {
     /// The summary to send with the last batch.
     func finalSummary() -> GrepSummary {
         var final = summary
+        if final.unreadableValues > 0 { final.reasons.insert(.unreadable) }
         final.missing = missing.elements
         final.nodeStats.sort { $0.node < $1.node }
         return final

@@ -114,8 +114,17 @@ extension GrepCoordinator {
     ) {
         let id = streams[id]?.confirming?.grep ?? id
         guard let request = streams[id]?.pendingRequest else { return }
-        if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
-        guard let hits = streams[id]?.take(), let stream = streams[id] else { return }
+        var hits = HitList()
+        var counted: Int?
+        // A window of unreadable values yields no hits, although more may be buffered.
+        while hits.isEmpty, streams[id]?.isDone == false,
+            counted != streams[id]?.summary.unreadableValues
+        {
+            counted = streams[id]?.summary.unreadableValues
+            if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
+            hits = streams[id]?.take() ?? hits
+        }
+        guard let stream = streams[id] else { return }
         if stream.isDone {
             closeStream(id, &context)
             return context.reply(finalResponse(of: stream, id, hits, &context), to: request)

@@ -101,7 +101,8 @@ struct EpsilonClosure {
         var looks: LookAroundSet
     }
 
-    private var seen: [UInt64]
+    /// For each node, one bit for each of the 128 possible sets of assertions.
+    private var seen: [UInt128]
     private var touched: [Int] = []
     private(set) var work = 0
 
@@ -136,7 +137,7 @@ struct EpsilonClosure {
     /// Marks a target as visited. Returns false if its node was already reached with the same
     /// assertions or with none.
     private mutating func visit(_ target: Target) -> Bool {
-        let bit = UInt64(1) << UInt64(target.looks.rawValue)
+        let bit = UInt128(1) << UInt128(target.looks.rawValue)
         if seen[target.node] == 0 { touched.append(target.node) }
         guard seen[target.node] & (bit | 1) == 0 else { return false }
         seen[target.node] |= bit

@@ -4,11 +4,16 @@ package import GrepvineDistCore
 package struct IndexInput {
     package var record: Range<Int>
     package var key: Range<Int>
-    /// The text to index, or nil if the value is encoded and the builder must ask for its text.
+    /// The text to index, or nil for a collection, whose text the builder must ask for.
     package var value: Range<Int>?
     package var partition: Partition
+    package var forms: ValueForms
 
-    package init(record: Range<Int>, key: Range<Int>, value: Range<Int>?, partition: Partition) {
+    package init(
+        record: Range<Int>, key: Range<Int>, value: Range<Int>?, partition: Partition,
+        forms: ValueForms = []
+    ) {
+        self.forms = forms
         (self.record, self.key, self.value, self.partition) = (record, key, value, partition)
     }
 }
@@ -23,7 +28,7 @@ package struct IndexInput {
         fileprivate var low: UInt32 = 0
         let record: UInt32
         fileprivate let keyStart: UInt32
-        /// Zero for an encoded value.
+        /// Zero for a collection.
         fileprivate let valueStart: UInt32
         fileprivate let valueLength: UInt32
         fileprivate let keyLength: UInt16
@@ -46,7 +51,8 @@ package struct IndexInput {
             record: UInt32(input.record.lowerBound), keyStart: UInt32(input.key.lowerBound),
             valueStart: UInt32(input.value?.lowerBound ?? 0),
             valueLength: UInt32(input.value?.count ?? 0), keyLength: UInt16(input.key.count),
-            attributes: DocumentAttributes(input.partition, record: input.record))
+            attributes: DocumentAttributes(
+                input.partition, record: input.record, forms: input.forms))
         let first = entries.first ?? entry
         commonPrefixLength = min(commonPrefixLength, Int(first.keyLength), input.key.count)
         let (left, right) = unsafe (key(of: first), key(of: entry))

@@ -13,17 +13,20 @@ package struct IndexedDocument: Sendable {
 package struct DocumentAttributes: Sendable {
     private(set) var bits: UInt16
 
-    private static let maxCacheLines = 31
+    private static let maxCacheLines = 8
 
     init(bits: UInt16) { self.bits = bits }
 
-    init(_ partition: Partition, record: Range<Int>) {
+    init(_ partition: Partition, record: Range<Int>, forms: ValueForms) {
         let lines = (record.upperBound + 63) / 64 - record.lowerBound / 64
-        bits = partition.number | UInt16(min(lines, Self.maxCacheLines)) << 10
+        bits = partition.number | UInt16(min(max(1, lines), Self.maxCacheLines) - 1) << 10
+        bits |= UInt16(forms.rawValue) << 13
     }
 
-    /// The number of 64-byte cache lines that the record touches, at most 31.
-    package var cacheLines: Int { Int(bits >> 10) & Self.maxCacheLines }
+    /// The number of 64-byte cache lines that the record touches, at most 8.
+    package var cacheLines: Int { Int(bits >> 10) % Self.maxCacheLines + 1 }
+
+    package var forms: ValueForms { ValueForms(rawValue: UInt8(bits >> 13 & 3)) }
 
     /// Whether the value is indexed in slices, each of which is a block of its own.
     package var isSliced: Bool { bits >> 15 == 1 }

@@ -3,7 +3,11 @@
 /// The index maps trigrams to blocks. Each document is a block, numbered by its position in key
 /// order. A large value is instead divided into slices of about `sliceSize` bytes, whose blocks
 /// follow those of all documents. Lines are never split, so a matching line lies within one block.
+/// An encoded string is always divided, and its own block holds the decoded text.
 @safe package struct SegmentIndexBuilder: ~Copyable {
+    /// The decoded text of a record, and whether that is all of it.
+    package typealias Decoded = (text: [UInt8], isComplete: Bool)
+
     /// How much of a block's text is indexed.
     private enum Coverage {
         case full
@@ -55,23 +59,24 @@
     /// Returns the index, or nil if `shouldStop` cancelled the build or the text changed meanwhile.
     ///
     /// - Parameters:
-    ///   - maxBytes: The size that the index should not exceed. Posting lists lose precision to
-    ///     fit, but keep at least one bit per posting.
+    ///   - maxBytes: The size that the index should not exceed, evaluated once every record has
+    ///     been decoded. Posting lists lose precision to fit, but keep at least one bit per posting.
     ///   - decode: Returns the text of the encoded value of the record at an offset.
     package consuming func finish(
-        maxBytes: Int, decode: (Int) -> [UInt8], shouldStop: () -> Bool = { false }
+        maxBytes: @autoclosure () -> Int, decode: (Int) -> Decoded,
+        shouldStop: () -> Bool = { false }
     ) -> SegmentIndexParts? {
         var parts = SegmentIndexParts()
         let blocks = makeBlocks(&parts)
         let isCounted = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
-            unsafe count($1, in: $0)
+            unsafe count($1, in: $0, isComplete: $2)
         }
         guard isCounted else { return nil }
         parts.dictionary = writer.layOut(
             blockCount: blocks.count,
-            maxBytes: maxBytes - parts.documents.count - parts.slices.count)
+            maxBytes: maxBytes() - parts.documents.count - parts.slices.count)
         let isWritten = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
-            unsafe write($1, in: $0)
+            unsafe write($1, in: $0, isComplete: $2)
         }
         guard isWritten, !hasChanged else { return nil }
         parts.postings = writer.finish()
@@ -98,9 +103,10 @@
         var (documents, slices): ([Block], [Block]) = ([], [])
         for (number, entry) in table.takeSorted().enumerated() {
             var attributes = entry.attributes
-            if let value = entry.value, value.count > sliceSize + sliceSize / 2 {
+            let isEncoded = attributes.forms.contains(.encoded)
+            if let value = entry.value, isEncoded || value.count > sliceSize + sliceSize / 2 {
                 attributes.markSliced()
-                documents.append(Block(0..<0))
+                documents.append(isEncoded ? .encoded(record: entry.record) : Block(0..<0))
                 for slice in self.slices(of: value) {
                     slices.append(Block(slice))
                     for field in [number, slice.lowerBound, slice.upperBound] {
@@ -133,19 +139,19 @@
 
     /// Calls `body` with the number and text of each block. Returns false if it was stopped.
     private static func forEachText(
-        of blocks: [Block], _ segment: UnsafeRawBufferPointer, _ decode: (Int) -> [UInt8],
-        _ shouldStop: () -> Bool, _ body: (Int, UnsafeRawBufferPointer) -> Void
+        of blocks: [Block], _ segment: UnsafeRawBufferPointer, _ decode: (Int) -> Decoded,
+        _ shouldStop: () -> Bool, _ body: (Int, UnsafeRawBufferPointer, _ isComplete: Bool) -> Void
     ) -> Bool {
         var unchecked = 0
         for (number, block) in blocks.enumerated() {
             switch block {
             case .bytes(let range):
                 let text = unsafe segment[Int(range.lowerBound)..<Int(range.upperBound)]
-                unsafe body(number, UnsafeRawBufferPointer(rebasing: text))
+                unsafe body(number, UnsafeRawBufferPointer(rebasing: text), true)
                 unchecked += range.count
             case .encoded(let record):
-                let text = decode(Int(record))
-                unsafe text.withUnsafeBytes { unsafe body(number, $0) }
+                let (text, isComplete) = decode(Int(record))
+                unsafe text.withUnsafeBytes { unsafe body(number, $0, isComplete) }
                 unchecked += text.count
             }
             guard unchecked >= checkInterval else { continue }
@@ -156,7 +162,7 @@
     }
 
     /// Decides how much of a block to index, and counts those trigrams.
-    private mutating func count(_ text: UnsafeRawBufferPointer, in block: Int) {
+    private mutating func count(_ text: UnsafeRawBufferPointer, in block: Int, isComplete: Bool) {
         unsafe buffers.collector.collect(text)
         let limit = max(Self.minTrigramLimit, text.count / 8 * 7)
         let distinct = buffers.collector.count
@@ -170,16 +176,16 @@
                 && buffers.collector.invalidBytes * Self.bytesPerInvalidByte > text.count
             coverage.append(isBinary || distinct > limit ? .printable : .full)
         }
-        let trigrams = unsafe trigrams(of: text, coverage[block])
+        let trigrams = unsafe trigrams(coverage[block], isComplete: isComplete)
         fingerprints.append(unsafe Self.fingerprint(of: trigrams))
         unsafe writer.count(trigrams, in: block)
     }
 
-    private mutating func write(_ text: UnsafeRawBufferPointer, in block: Int) {
+    private mutating func write(_ text: UnsafeRawBufferPointer, in block: Int, isComplete: Bool) {
         if coverage[block] != .none { unsafe buffers.collector.collect(text) }
         if coverage[block] != .none, buffers.collector.isSaturated { hasChanged = true }
         guard !hasChanged else { return }
-        let trigrams = unsafe trigrams(of: text, coverage[block])
+        let trigrams = unsafe trigrams(coverage[block], isComplete: isComplete)
         hasChanged = unsafe Self.fingerprint(of: trigrams) != fingerprints[block]
         if !hasChanged { unsafe writer.write(trigrams, in: block) }
     }
@@ -194,7 +200,7 @@
     }
 
     /// Returns the trigrams and markers to record for the block that was collected last.
-    private func trigrams(of text: UnsafeRawBufferPointer, _ coverage: Coverage)
+    private func trigrams(_ coverage: Coverage, isComplete: Bool)
         -> UnsafeMutableBufferPointer<UInt32>
     {
         let list = unsafe buffers.trigrams
@@ -208,8 +214,8 @@
         } else {
             count = unsafe buffers.collector.write(to: list, isPrintableOnly: coverage != .full)
             if coverage == .printable { append(.binaryMarker) }
-            unsafe JSONEscapes(in: text).forEachMarker(append)
         }
+        if !isComplete { append(.unreadableMarker) }
         return unsafe UnsafeMutableBufferPointer(start: list, count: count)
     }
 }

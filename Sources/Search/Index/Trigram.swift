@@ -9,11 +9,9 @@ struct Trigram: Hashable, Sendable {
     static let unindexedMarker = Trigram(bits: 0x0a0a0a)
     /// The marker of the blocks in which only printable trigrams are indexed.
     static let binaryMarker = Trigram(bits: 0x0a0a0b)
-    /// The markers of the blocks that have each kind of `JSONEscapes`.
-    static let escapedSlashMarker = Trigram(bits: 0x0a0a0c)
-    static let escapedASCIIMarker = Trigram(bits: 0x0a0a0d)
-    static let escapedUnicodeMarker = Trigram(bits: 0x0a0a0e)
-    static let markerCount = 5
+    /// The marker of the documents that could not be decoded in full.
+    static let unreadableMarker = Trigram(bits: 0x0a0a0c)
+    static let markerCount = 3
 
     var isMarker: Bool { bits >> 8 & 0xff == 10 }
 
@@ -24,7 +22,7 @@ struct Trigram: Hashable, Sendable {
     }
 
     private static func isPrintable(_ byte: UInt32) -> Bool {
-        (32..<127).contains(byte) || byte == 9 || byte == 10 || byte == 13
+        UInt8(truncatingIfNeeded: byte).isPrintable
     }
 
     /// Returns the distinct trigrams of `text`, ordered by estimated frequency, rarest first.

@@ -51,11 +51,18 @@
         return kept
     }
 
-    /// Replaces the trigrams with those of `text`, whose start and end are line boundaries.
+    /// Replaces the trigrams with those of `text` and of its unescaped spellings. The start and end
+    /// of the text are line boundaries.
     mutating func collect(_ text: UnsafeRawBufferPointer) {
         ascii.removeAll()
         nonASCII.removeAll()
-        (last, invalidBytes) = (0x0a0a, 0)
+        invalidBytes = 0
+        unsafe add(text)
+        unsafe JSONEscapes.forEachExcerpt(of: text) { if !isSaturated { unsafe add($0) } }
+    }
+
+    private mutating func add(_ text: UnsafeRawBufferPointer) {
+        last = 0x0a0a
         var index = 0
         while index < text.count, !isSaturated {
             let end = min(text.count, index + Self.checkInterval)

@@ -7,7 +7,20 @@ package struct TrigramPlan: Sendable {
     private struct JSONString {
         let text: [UInt8]
         let trigrams: [Trigram]
-        let escapes: JSONEscapes
+    }
+
+    /// The result of a plan in one index.
+    package struct Candidates {
+        /// The documents that may match or are unreadable, and the slices that may hold a matching
+        /// line. It may include other documents that have such a slice.
+        package var blocks: BlockSet
+        /// The blocks whose own text may match. Other encoded strings need not be decoded.
+        package var matching: BlockSet
+        /// The documents that are known to be unreadable; nil if there are none.
+        package var unreadable: BlockSet?
+
+        /// Creates the result that rules out none of `blocks`.
+        package init(_ blocks: BlockSet) { (self.blocks, matching) = (blocks, blocks) }
     }
 
     /// The strings of which a matching line contains one from each clause.
@@ -17,14 +30,16 @@ package struct TrigramPlan: Sendable {
     /// For each clause with a choice, the trigrams of each string that are not in `required`.
     private var choices: [[[Trigram]]] = []
     private let jsonClauses: [[JSONString]]
+    private let target: GrepQuery.Target
 
     /// The maximum number of trigrams looked up for one string.
     private static let maxTrigrams = 32
     private static let maxClauses = 6
 
     package init(_ query: GrepQuery) throws(PatternError) {
+        target = query.target
         let clauses =
-            query.requiresMatchingLine
+            query.requiresMatchingLine && target != .keys
             ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []
         lineClauses = Array(
             clauses.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
@@ -54,8 +69,7 @@ package struct TrigramPlan: Sendable {
                 text.append($0)
             }
         }
-        return JSONString(
-            text: text, trigrams: trigrams(of: text), escapes: JSONEscapes(spelling: string))
+        return JSONString(text: text, trigrams: trigrams(of: text))
     }
 
     /// Returns the sort key of a clause, an OR of strings. Clauses with few and long strings are
@@ -68,47 +82,48 @@ package struct TrigramPlan: Sendable {
     /// trigram.
     package var isFullScan: Bool { lineClauses.isEmpty && jsonClauses.isEmpty }
 
-    /// Returns the documents in `ranges` that may match, and the slices that may hold a matching
-    /// line. The result may include other documents that have such a slice.
-    package func candidates(among ranges: [Range<Int>], in index: TrigramIndexView) -> BlockSet {
+    /// Returns the candidates among the documents in `ranges` and all slices.
+    package func candidates(among ranges: [Range<Int>], in index: TrigramIndexView) -> Candidates {
         let slices = index.documentCount..<index.blockCount
         let all = BlockSet(blockCount: index.blockCount, ranges + [slices])
-        guard !isFullScan, !ranges.allSatisfy(\.isEmpty) else { return all }
-        return (try? narrow(all, slices: slices, CandidateFilter(index))) ?? all
+        guard !isFullScan || target == .unreadableValues, !ranges.allSatisfy(\.isEmpty) else {
+            return Candidates(all)
+        }
+        return (try? narrow(all, slices: slices, CandidateFilter(index))) ?? Candidates(all)
     }
 
     private func narrow(_ all: BlockSet, slices: Range<Int>, _ filter: CandidateFilter)
-        throws(CandidateFilter.CorruptIndex) -> BlockSet
+        throws(CandidateFilter.CorruptIndex) -> Candidates
     {
+        let unreadable = try filter.blocks(with: .unreadableMarker, among: all)
+        if target == .unreadableValues { return Candidates(unreadable) }
         let unindexed = try filter.blocks(with: .unindexedMarker, among: all)
         var found = all
         try filter.keep(required, in: &found)
         for choice in choices where !found.isEmpty { try filter.keep(anyOf: choice, in: &found) }
         found.formUnion(unindexed)
+        var candidates = Candidates(found)
         try filter.addDocumentsOfSlices(in: &found)
         for clause in jsonClauses where !found.isEmpty {
             // The string need not be in the slice that holds the matching line.
             var searched = found
             searched.insert(slices)
             var passing = unindexed
-            for string in clause { passing.formUnion(try blocks(with: string, searched, filter)) }
+            for string in clause {
+                var blocks = searched
+                try filter.keep(string.trigrams, in: &blocks)
+                passing.formUnion(blocks)
+            }
             try filter.addDocumentsOfSlices(in: &passing)
             passing.insert(slices)
             found.formIntersection(passing)
         }
-        return found
-    }
-
-    /// Returns the members of `set` that may contain some spelling of a JSON string.
-    private func blocks(with string: JSONString, _ set: BlockSet, _ filter: CandidateFilter)
-        throws(CandidateFilter.CorruptIndex) -> BlockSet
-    {
-        var found = set
-        try filter.keep(string.trigrams, in: &found)
-        var markers: [Trigram] = []
-        string.escapes.forEachMarker { markers.append($0) }
-        for marker in markers { found.formUnion(try filter.blocks(with: marker, among: set)) }
-        return found
+        if !unreadable.isEmpty {
+            found.formUnion(unreadable)
+            candidates.unreadable = unreadable
+        }
+        candidates.blocks = found
+        return candidates
     }
 }
 

@@ -44,7 +44,9 @@ struct PatternParser {
         parser.flags.endsLinesWithCRLF = options.endsLinesWithCRLF
         let syntax = options.isLiteral ? try parser.literal() : try parser.pattern()
         guard options.wholeWords else { return syntax }
-        return .concatenation([.look(.wordStart), syntax, .look(.wordEnd)])
+        // Serialisers put bytes that are not UTF-8 right beside a string.
+        let rule: LookAroundSet = query.target == .rawValues ? [] : .invalidEndsWords
+        return .concatenation([.look([.wordStart, rule]), syntax, .look([.wordEnd, rule])])
     }
 
     /// The syntax tree of `$`, which in CRLF mode includes an optional carriage return.

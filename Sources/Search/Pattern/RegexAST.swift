@@ -74,6 +74,8 @@ struct LookAroundSet: OptionSet, Hashable, Sendable {
     static let wordStart = LookAroundSet(rawValue: 16)
     /// The following character is not a word character: the right half of `-w`.
     static let wordEnd = LookAroundSet(rawValue: 32)
+    /// Lets invalid UTF-8 satisfy `wordStart` and `wordEnd`, which it does not in ripgrep.
+    static let invalidEndsWords = LookAroundSet(rawValue: 64)
 
     static let wordAssertions: LookAroundSet = [
         .wordBoundary, .notWordBoundary, .wordStart, .wordEnd,
@@ -85,8 +87,11 @@ struct LookAroundSet: OptionSet, Hashable, Sendable {
         let isBoundary = (before == .word) != (after == .word)
         if contains(.wordBoundary), !isBoundary { return false }
         if contains(.notWordBoundary), isBoundary { return false }
-        if contains(.wordStart), before == .word || before == .invalid { return false }
-        if contains(.wordEnd), after == .word || after == .invalid { return false }
+        let inWord: (CharacterKind) -> Bool = {
+            $0 == .word || $0 == .invalid && !contains(.invalidEndsWords)
+        }
+        if contains(.wordStart), inWord(before) { return false }
+        if contains(.wordEnd), inWord(after) { return false }
         return true
     }
 }

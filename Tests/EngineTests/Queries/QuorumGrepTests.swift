@@ -22,6 +22,22 @@ struct QuorumGrepTests {
         #expect(!test.cluster.nodes.contains { $0.hasOpenGreps })
     }
 
+    @Test("an unreadable value is counted once, on one page, unless it is superseded")
+    func unreadableValues() {
+        let xzInBase64 = "/Td6WFoAAATm1rRGAgAhARYAAAB0L+Wj"
+        for number in 100..<400 {
+            let text = number % 140 == 0 ? "needle" : xzInBase64
+            test.store(Key("k\(number)"), text, 1, on: [0, 1, 2])
+        }
+        test.store("k101", "hay", 2, on: [0, 2])
+        test.store("k102", xzInBase64, 2, on: [0, 2])
+        let first = test.grep { $0.limit = 1 }
+        #expect(first.keys == ["k140"] && first.summary?.reasons == [.unreadable])
+        #expect(first.summary?.unreadableValues == 178)
+        let second = test.grep { ($0.limit, $0.cursor) = (1, first.summary?.cursor) }
+        #expect(second.keys == ["k280"] && second.summary?.unreadableValues == 119)
+    }
+
     @Test("hits on which the quorum agrees need no confirmation")
     func agreement() {
         test.store("k", "needle", 1, on: [1, 2])

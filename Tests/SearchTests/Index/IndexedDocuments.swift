@@ -34,7 +34,8 @@ struct IndexedDocuments {
                         value: values[number],
                         partition: Partition(number: UInt16(number % Partition.count))))
             }
-            return builder.finish(maxBytes: maxBytes, decode: { _ in [] }) ?? SegmentIndexParts()
+            return builder.finish(maxBytes: maxBytes, decode: { _ in ([], true) })
+                ?? SegmentIndexParts()
         }
     }
 
@@ -64,7 +65,7 @@ struct IndexedDocuments {
     func candidates(_ query: GrepQuery) throws -> [Int] {
         try withIndex { index in
             let found = try TrigramPlan(query).candidates(among: [values.indices], in: index)
-            return values.indices.filter(found.contains)
+            return values.indices.filter(found.blocks.contains)
         }
     }
 }

@@ -135,7 +135,8 @@ struct SegmentIndexTests {
             var builder = SegmentIndexBuilder(segment, sliceSize: 256)
             builder.add(
                 IndexInput(record: 0..<64, key: 8..<9, value: nil, partition: Partition(number: 0)))
-            return builder.finish(maxBytes: .max, decode: { _ in Array(texts.removeFirst().utf8) })
+            return builder.finish(
+                maxBytes: .max, decode: { _ in (Array(texts.removeFirst().utf8), true) })
         }
         #expect((parts == nil) == changes)
     }
@@ -148,6 +149,7 @@ struct SegmentIndexTests {
             #expect(index.slice(0) == nil)
             #expect(index.document(0) == nil)
             let needle = try TrigramPlan(GrepQuery("needle")).candidates(among: [0..<0], in: index)
+                .blocks
             #expect(needle.isEmpty)
         }
     }

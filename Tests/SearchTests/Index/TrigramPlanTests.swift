@@ -83,7 +83,7 @@ struct TrigramPlanTests {
         #expect(try indexed.candidates(query) == [5])
         query.pattern = ""
         query.filter.jsonPath = #"$.status == "other""#
-        #expect(try indexed.candidates(query) == [1, 2, 6])
+        #expect(try indexed.candidates(query) == [1, 6])
     }
 
     /// Checks that every matching line is in a candidate block. Returns 1 if the index narrowed the
@@ -93,7 +93,7 @@ struct TrigramPlanTests {
     ) throws -> Int {
         let plan = try TrigramPlan(query)
         return try indexed.withIndex { index in
-            let candidates = plan.candidates(among: [documents.indices], in: index)
+            let candidates = plan.candidates(among: [documents.indices], in: index).blocks
             guard candidates.count < index.blockCount else { return 0 }
             var matcher = try LineMatcher(query)
             for (number, document) in documents.enumerated() {

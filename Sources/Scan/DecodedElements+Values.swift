@@ -1,0 +1,53 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+extension DecodedElements {
+    /// Returns the forms of an element, or nil if none of its columns can be encoded.
+    func decodedValue(of element: Element) -> DecodedValue? {
+        withBytes(of: element) { bytes in
+            let columns = columns(of: element)
+            let isEncoded = columns.contains {
+                ValueForms(of: UnsafeRawBufferPointer(rebasing: bytes[$0])).contains(.encoded)
+            }
+            return isEncoded ? DecodedValue(element: bytes, columns: columns) : nil
+        }
+    }
+
+    func withBytes<Result>(of element: Element, _ body: (UnsafeRawBufferPointer) -> Result)
+        -> Result
+    {
+        text.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[element.range])) }
+    }
+}
+
+extension RecordView {
+    /// Probes the value for the forms that a search has to consider.
+    var valueForms: ValueForms {
+        if contentType.isChunkedTable || contentType == .chunkByName { return [] }
+        return holdsElements ? ValueForms(ofStoredElements: value) : ValueForms(of: value)
+    }
+
+    /// Returns the decoded text of an encoded string, or all forms of a collection's elements.
+    func textToIndex() -> SegmentIndexBuilder.Decoded {
+        guard holdsElements else {
+            let decoded = DecodedValue(value)
+            return (decoded.textToIndex, decoded.failures.isEmpty)
+        }
+        var text: [UInt8] = []
+        let isEncoded = valueForms.contains(.encoded)
+        for elements in DecodedElements.readings(of: Array(value), contentType) {
+            text += elements.text
+            for element in elements.elements where isEncoded {
+                guard let decoded = elements.decodedValue(of: element) else { continue }
+                // Such a record is a candidate for every search, and needs no trigrams.
+                guard decoded.failures.isEmpty, text.count < DecodedValue.maxBytes else {
+                    return ([], false)
+                }
+                text += decoded.textToIndex
+            }
+        }
+        return (text, true)
+    }
+}

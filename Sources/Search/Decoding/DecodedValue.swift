@@ -1,0 +1,153 @@
+package import GrepvineDistCore
+
+/// All forms of a string, or of one element of a collection (design decision 0130). Creating one
+/// can take a tenth of a second, so the event loop must not.
+package struct DecodedValue {
+    /// The stored bytes, or what remains after removing some wrappers.
+    struct Layer {
+        var text: DecodedText
+        /// Whether the next layer comes from streams in this one.
+        var isCompressed = false
+        /// The same lines with their runs of base64 decoded once, twice, and so on.
+        var expansions: [DecodedText] = []
+    }
+
+    /// The maximum number of bytes that the streams of one value may yield.
+    package static let maxBytes = 16 << 20
+    private static let maxDepth = 3
+
+    /// The layers, starting with the stored bytes.
+    private(set) var layers: [Layer] = []
+    /// The content of each stream and run of base64, for JSON paths.
+    private(set) var contents: [[UInt8]] = []
+    private var decoder: ValueDecoder
+
+    /// Decodes a string. `limit` replaces `maxBytes`.
+    package init(_ bytes: UnsafeRawBufferPointer, limit: Int = maxBytes) {
+        unsafe self.init(element: bytes, columns: [0..<bytes.count], limit: limit)
+    }
+
+    /// Decodes each of the ascending `columns` of an element in its place.
+    package init(element: UnsafeRawBufferPointer, columns: [Range<Int>], limit: Int = maxBytes) {
+        decoder = ValueDecoder(limit: limit)
+        layers.reserveCapacity(2)
+        var next: DecodedText? = unsafe DecodedText(copying: element)
+        var columns = columns
+        while let text = next { next = addLayer(text, &columns) }
+    }
+
+    /// The reasons why a part of the value could not be decoded.
+    package var failures: GrepEncodings { decoder.failures }
+
+    /// The number of bytes that decoding has produced.
+    package var size: Int { contents.reduce(0) { $0 + $1.count } }
+
+    /// The decoded text, with base64 within lines decoded and JSON escapes kept.
+    package var text: [UInt8] { innermost.bytes }
+
+    /// The encodings that were removed from `text`, and `failures`.
+    package var encodings: GrepEncodings { innermost.encodings.union(failures) }
+
+    private var innermost: DecodedText {
+        let layer = layers[layers.count - 1]
+        return layer.expansions.last ?? layer.text
+    }
+
+    /// The lines of all forms other than the stored bytes.
+    package var textToIndex: [UInt8] {
+        var lines: [UInt8] = []
+        for text in layers.flatMap({ [$0.text] + $0.expansions }).dropFirst() {
+            lines += text.bytes
+            lines.append(10)
+        }
+        return lines
+    }
+
+    /// Returns the content of the outermost streams, or nil if there are none.
+    package static func decompress(_ bytes: UnsafeRawBufferPointer, limit: Int) -> (
+        text: [UInt8], encodings: GrepEncodings
+    )? {
+        var decoder = ValueDecoder(limit: limit)
+        let pieces = unsafe decoder.streams(in: bytes, depth: 1)
+        let encodings = pieces.reduce(decoder.failures) { $0.union($1.encodings) }
+        return encodings.isEmpty
+            ? nil : (Array(pieces.map(\.content).joined(separator: [10])), encodings)
+    }
+
+    /// Adds a layer. If it has wrappers, returns the text in which their contents replace them, and
+    /// sets `columns` to the places of these contents.
+    private mutating func addLayer(_ text: DecodedText, _ columns: inout [Range<Int>])
+        -> DecodedText?
+    {
+        let depth = Self.maxDepth - layers.count
+        var (layer, inner) = (Layer(text: text), DecodedText(bytes: [], encodings: text.encodings))
+        var (places, runs) = ([Range<Int>](), [ValueDecoder.Piece]())
+        var (copied, scanned) = (0, 0)
+        unsafe text.bytes.withUnsafeBytes { bytes in
+            for column in columns {
+                for piece in unsafe decoder.unwrap(bytes.part(column), depth: depth) {
+                    // A second stream of the same column starts a new line.
+                    inner.bytes +=
+                        copied > column.lowerBound ? [10] : text.bytes[copied..<column.lowerBound]
+                    places.append(inner.bytes.count..<inner.bytes.count + piece.content.count)
+                    if inner.bytes.isEmpty {
+                        inner.bytes = piece.content
+                    } else {
+                        inner.bytes += piece.content
+                    }
+                    inner.encodings.formUnion(piece.encodings)
+                    if piece.encodings != .base64 { layer.isCompressed = true }
+                    contents.append(piece.content)
+                    runs += unsafe decoder.runs(
+                        in: bytes, scanned..<column.lowerBound + piece.range.lowerBound,
+                        depth: depth)
+                    (copied, scanned) = (
+                        column.upperBound, column.lowerBound + piece.range.upperBound
+                    )
+                }
+            }
+            runs += unsafe decoder.runs(in: bytes, scanned..<bytes.count, depth: depth)
+        }
+        layer.expansions = expansions(of: text, runs, depth: depth)
+        layers.append(layer)
+        guard !places.isEmpty else { return nil }
+        if copied < text.bytes.count { inner.bytes += text.bytes[copied...] }
+        columns = places
+        return inner
+    }
+
+    /// Returns a text with its runs replaced, then with the runs within those, and so on.
+    private mutating func expansions(of text: DecodedText, _ runs: [ValueDecoder.Piece], depth: Int)
+        -> [DecodedText]
+    {
+        guard !runs.isEmpty else { return [] }
+        contents += runs.map(\.content)
+        var places: [Range<Int>] = []
+        let bytes = text.bytes.replacing(runs) { output, content in
+            let start = output.count
+            for byte in content {
+                if byte == 10 { output += [UInt8].lineFeedSymbol } else { output.append(byte) }
+            }
+            places.append(start..<output.count)
+        }
+        let expanded = DecodedText(
+            bytes: bytes, encodings: runs.reduce(text.encodings) { $0.union($1.encodings) })
+        let inner = unsafe bytes.withUnsafeBytes { bytes in
+            places.flatMap { unsafe decoder.runs(in: bytes, $0, depth: depth - 1) }
+        }
+        return [expanded] + expansions(of: expanded, inner, depth: depth - 1)
+    }
+}
+
+/// A form of a value, and the encodings that were removed to get it.
+package struct DecodedText {
+    package var bytes: [UInt8]
+    package var encodings: GrepEncodings
+}
+
+extension DecodedText {
+    init(copying text: UnsafeRawBufferPointer, encodings: GrepEncodings = []) {
+        self.init(
+            bytes: unsafe Array(text.assumingMemoryBound(to: UInt8.self)), encodings: encodings)
+    }
+}

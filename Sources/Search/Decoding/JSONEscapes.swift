@@ -1,0 +1,132 @@
+/// Removes the escape sequences of JSON strings (RFC 8259, section 7).
+///
+/// JSON is often embedded in other data, so the text is not parsed: an escape counts if it lies
+/// between the first and the last quotation mark of its line. The lines keep their numbers.
+package enum JSONEscapes {
+    typealias Escape = (scalar: UInt32, end: Int)
+
+    private static let (backslash, quote) = (UInt8(ascii: "\\"), UInt8(ascii: "\""))
+
+    /// Returns the escape sequence at `index`, or nil if there is none.
+    @inline(__always)
+    static func escape(in bytes: UnsafeRawBufferPointer, at index: Int) -> Escape? {
+        guard index + 1 < bytes.count, unsafe bytes[index] == backslash else { return nil }
+        let letter = unsafe Unicode.Scalar(bytes[index + 1])
+        switch letter {
+        case "\"", "\\", "/": return (letter.value, index + 2)
+        case "b": return (8, index + 2)
+        case "t": return (9, index + 2)
+        case "n": return (10, index + 2)
+        case "f": return (12, index + 2)
+        case "r": return (13, index + 2)
+        default: break
+        }
+        guard let unit = unsafe codeUnit(in: bytes, at: index) else { return nil }
+        if unit & 0xf800 != 0xd800 { return (unit, index + 6) }
+        guard unit < 0xdc00, let low = unsafe codeUnit(in: bytes, at: index + 6),
+            low & 0xfc00 == 0xdc00
+        else { return nil }
+        return (0x1_0000 + ((unit & 0x3ff) << 10 | low & 0x3ff), index + 12)
+    }
+
+    private static func codeUnit(in bytes: UnsafeRawBufferPointer, at index: Int) -> UInt32? {
+        guard index + 6 <= bytes.count, unsafe bytes[index] == backslash,
+            unsafe bytes[index + 1] == UInt8(ascii: "u")
+        else { return nil }
+        var unit: UInt32 = 0
+        for offset in index + 2..<index + 6 {
+            let (digit, letter) = unsafe (bytes[offset] &- 0x30, (bytes[offset] | 0x20) &- 0x61)
+            guard digit < 10 || letter < 6 else { return nil }
+            unit = unit << 4 | UInt32(digit < 10 ? digit : letter + 10)
+        }
+        return unit
+    }
+
+    /// Returns the offset of the next escape sequence that `isWanted` accepts,
+    /// regardless of quotation marks.
+    @inline(__always)
+    static func first(
+        in bytes: UnsafeRawBufferPointer, from start: Int,
+        where isWanted: (_ scalar: UInt32, _ lastByte: UInt8) -> Bool = { _, _ in true }
+    ) -> Int? {
+        var index = start
+        while true {
+            index = unsafe bytes.first(of: backslash, from: index, to: bytes.count)
+            guard index < bytes.count else { return nil }
+            let escape = unsafe escape(in: bytes, at: index)
+            if let escape, unsafe isWanted(escape.scalar, bytes[escape.end - 1]) { return index }
+            index = escape?.end ?? index + 1
+        }
+    }
+
+    /// Calls `body` with the text unescaped once, and again if it held JSON within a JSON string.
+    package static func forEachSpelling(
+        of text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) {
+        unsafe unescaped(text)?.withUnsafeBytes {
+            unsafe body($0)
+            unsafe unescaped($0)?.withUnsafeBytes(body)
+        }
+    }
+
+    /// Calls `body` with excerpts of those spellings that have every trigram that `text` lacks.
+    static func forEachExcerpt(
+        of text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) {
+        guard let excerpts = unsafe unescaped(text, isAbridged: true) else { return }
+        unsafe excerpts.withUnsafeBytes(body)
+        guard excerpts.contains(backslash) else { return }
+        unsafe unescaped(text)?.withUnsafeBytes {
+            _ = unsafe unescaped($0, isAbridged: true)?.withUnsafeBytes(body)
+        }
+    }
+
+    /// Returns the text without escapes, or nil if it has none.
+    private static func unescaped(_ text: UnsafeRawBufferPointer, isAbridged: Bool = false)
+        -> [UInt8]?
+    {
+        var output: [UInt8] = []
+        var (copied, next) = (0, 0)
+        while next < text.count, let found = unsafe first(in: text, from: next) {
+            let lineEnd = unsafe text.lineFeed(from: found, to: text.count)
+            var index = unsafe text.first(
+                of: quote, from: text.lineStart(of: found, from: next), to: lineEnd)
+            var end = lineEnd
+            while end > index, unsafe text[end - 1] != quote { end -= 1 }
+            let quoted = unsafe text.part(0..<end)
+            while let start = unsafe first(in: quoted, from: index),
+                let escape = unsafe escape(in: quoted, at: start)
+            {
+                if copied == 0 { output.reserveCapacity(text.count) }
+                if copied < start {
+                    unsafe append(text.part(copied..<start), to: &output, isAbridged)
+                }
+                if escape.scalar == 10 {
+                    output += [UInt8].lineFeedSymbol
+                } else {
+                    UTF8Decoding.forEachByte(of: escape.scalar) { output.append($0) }
+                }
+                (copied, index) = (escape.end, escape.end)
+            }
+            next = lineEnd + 1
+        }
+        guard copied > 0 else { return nil }
+        unsafe append(text.part(copied..<text.count), to: &output, isAbridged)
+        return output
+    }
+
+    /// Appends the text between two escapes. Abridged, it keeps two scalars at each end.
+    private static func append(
+        _ text: UnsafeRawBufferPointer, to output: inout [UInt8], _ isAbridged: Bool
+    ) {
+        guard isAbridged, text.count > 16 else { return unsafe output.append(copying: text) }
+        var (head, tail) = (0, text.count)
+        for _ in 0..<2 {
+            repeat { head += 1 } while unsafe head < 8 && text[head] & 0xc0 == 0x80
+            repeat { tail -= 1 } while unsafe tail > text.count - 8 && text[tail] & 0xc0 == 0x80
+        }
+        unsafe output.append(copying: text.part(0..<head))
+        output.append(10)
+        unsafe output.append(copying: text.part(tail..<text.count))
+    }
+}

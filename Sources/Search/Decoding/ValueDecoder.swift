@@ -1,0 +1,147 @@
+import GrepvineCompression
+import GrepvineDistCore
+
+/// Removes single layers of encoding from one value, within a budget for all of them.
+struct ValueDecoder {
+    /// A decoded range of some bytes.
+    struct Piece {
+        var range: Range<Int>
+        var content: [UInt8]
+        var encodings: GrepEncodings
+    }
+
+    /// The reasons why a part of the value could not be decoded.
+    private(set) var failures: GrepEncodings = []
+    /// The number of bytes that may still be produced.
+    private(set) var budget: Int
+    /// The number of bytes that may still be read by decompressors, which bounds failed attempts.
+    private var inputBudget: Int
+
+    /// The cost of starting a decompressor, as a number of input bytes.
+    private static let attemptCost = 1024
+
+    init(limit: Int) { (budget, inputBudget) = (limit, 4 * limit) }
+
+    /// Returns what a wrapper holds: its streams, or its content if it consists of base64.
+    ///
+    /// - Parameter depth: The number of layers that may still be removed.
+    mutating func unwrap(_ bytes: UnsafeRawBufferPointer, depth: Int) -> [Piece] {
+        guard
+            let run = unsafe Base64Run.leading(
+                bytes, hasStream: { unsafe hasStream($0, in: bytes) })
+        else {
+            return unsafe streams(in: bytes, depth: depth)
+        }
+        let (content, range) = unsafe run.decode(in: bytes)
+        guard unsafe bytes[range.upperBound...].allSatisfy({ $0 == 10 || $0 == 13 }) else {
+            return unsafe streams(in: bytes, depth: depth)
+        }
+        return allows(depth)
+            ? [Piece(range: 0..<bytes.count, content: content, encodings: .base64)] : []
+    }
+
+    /// Decompresses the streams in some bytes. Adjacent streams form one piece, as in gzip.
+    mutating func streams(in bytes: UnsafeRawBufferPointer, depth: Int) -> [Piece] {
+        if let header = unsafe StreamHeader.lz4Block(in: bytes),
+            let piece = unsafe decompress(header, in: bytes)
+        {
+            return allows(depth) ? [piece] : []
+        }
+        var pieces: [Piece] = []
+        var window = 0..<StreamHeader.window
+        while let header = unsafe StreamHeader.first(in: bytes, window) {
+            guard let piece = unsafe decompress(header, in: bytes) else {
+                window = header.offset + 1..<window.upperBound
+                continue
+            }
+            guard allows(depth) else { break }
+            window = piece.range.upperBound..<piece.range.upperBound + StreamHeader.window
+            if pieces.last?.range.upperBound == header.offset, var last = pieces.popLast() {
+                last.range = last.range.lowerBound..<piece.range.upperBound
+                last.content += piece.content
+                last.encodings.formUnion(piece.encodings)
+                pieces.append(last)
+            } else {
+                pieces.append(piece)
+            }
+        }
+        return pieces
+    }
+
+    /// Decodes the runs of base64 within the lines in `range`, and the streams that they hold.
+    mutating func runs(in bytes: UnsafeRawBufferPointer, _ range: Range<Int>, depth: Int) -> [Piece]
+    {
+        let bytes = unsafe bytes.part(0..<range.upperBound)
+        var pieces: [Piece] = []
+        while let run = unsafe Base64Run.first(
+            in: bytes, from: pieces.last?.range.upperBound ?? range.lowerBound,
+            hasStream: { unsafe hasStream($0, in: bytes) }), allows(depth)
+        {
+            var (content, range) = unsafe run.decode(in: bytes)
+            var encodings = GrepEncodings.base64
+            for depth in (0..<depth).reversed() {
+                let inner = unsafe content.withUnsafeBytes { unsafe streams(in: $0, depth: depth) }
+                if inner.isEmpty { break }
+                for piece in inner { encodings.formUnion(piece.encodings) }
+                content = content.replacing(inner) { $0 += $1 }
+            }
+            pieces.append(Piece(range: range, content: content, encodings: encodings))
+        }
+        return pieces
+    }
+
+    /// Returns whether the header in a run begins a stream, and is not there by chance.
+    private mutating func hasStream(_ run: Base64Run, in bytes: UnsafeRawBufferPointer) -> Bool {
+        var trial = self
+        (trial.budget, trial.failures) = (Self.trialBytes, [])
+        let pieces = unsafe run.decode(in: bytes).content.withUnsafeBytes {
+            unsafe trial.streams(in: $0, depth: 1)
+        }
+        inputBudget = trial.inputBudget - (Self.trialBytes - trial.budget)
+        return !pieces.isEmpty || !trial.failures.isEmpty
+    }
+
+    private static let trialBytes = 64 << 10
+
+    private mutating func allows(_ depth: Int) -> Bool {
+        if depth == 0 { failures.insert(.oversized) }
+        return depth > 0
+    }
+
+    private mutating func decompress(_ header: StreamHeader, in bytes: UnsafeRawBufferPointer)
+        -> Piece?
+    {
+        guard let format = header.format, inputBudget > 0, budget > 0 else {
+            failures.insert(header.format == nil ? header.encoding : .oversized)
+            return nil
+        }
+        let stream = unsafe DecompressedStream(
+            bytes.part(header.offset..<bytes.count), format, limit: budget)
+        budget -= stream.output.count
+        inputBudget -= stream.consumed + Self.attemptCost
+        if stream.end != .complete {
+            guard unsafe stream.end == .limitReached || header.isConfirmed(by: stream, in: bytes)
+            else { return nil }
+            failures.insert(stream.end == .limitReached ? .oversized : .damaged)
+            if stream.output.isEmpty { return nil }
+        }
+        let range = header.offset..<header.offset + max(1, stream.consumed)
+        return Piece(range: range, content: stream.output, encodings: header.encoding)
+    }
+}
+
+extension [UInt8] {
+    /// Returns a copy in which `append` writes each piece's content in place of its range.
+    func replacing(_ pieces: [ValueDecoder.Piece], by append: (inout [UInt8], [UInt8]) -> Void)
+        -> [UInt8]
+    {
+        var (output, copied) = ([UInt8](), 0)
+        for piece in pieces {
+            output += self[copied..<piece.range.lowerBound]
+            append(&output, piece.content)
+            copied = piece.range.upperBound
+        }
+        output += self[copied...]
+        return output
+    }
+}
