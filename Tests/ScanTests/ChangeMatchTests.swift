@@ -104,6 +104,42 @@ struct ChangeMatchTests {
         }
     }
 
+    @Test("for every target, in encoded, escaped and unreadable strings and elements")
+    func encodedValues() throws {
+        let fixture = ChangeMatchFixture()
+        let values = [EncodedSample.zlib, EncodedSample.escaped, EncodedSample.xz]
+        let filler = (0..<100).map { "element number \($0)" }
+        var commands = [["RPUSH", "needle", "hay"]]
+        for (index, value) in values.enumerated() {
+            commands += [["SET", "string\(index)", value], ["HSET", "hash\(index)", "f", value]]
+            commands.append(["RPUSH", "list\(index)", value] + filler)
+        }
+        fixture.store(commands)
+        var queries = ["needle", "needle", "needle", "[l-p][d-h]{3}", "absent"].map {
+            GrepQuery($0)
+        }
+        queries[1].target = .rawValues
+        queries[2].target = .keys
+        fixture.follow(queries)
+        let keys = commands.map { Key($0[1]) }.sorted()
+        let outcomes = fixture.run(fixture.task(keys, for: queries.indices))
+            .sorted { $0.follower < $1.follower }
+        #expect(outcomes.map(\.hits.count) == [9, 0, 1, 9, 3])
+        for (outcome, query) in zip(outcomes, queries) {
+            let expected = try fixture.grep(query)
+            #expect(outcome.hits == HitList(expected), "\(query)")
+        }
+    }
+
+    @Test("an encoded or escaped value is searched only by the queries that may match it")
+    func sharedDecoding() {
+        let fixture = ChangeMatchFixture()
+        fixture.store([["SET", "a", EncodedSample.zlib], ["SET", "b", EncodedSample.escaped]])
+        fixture.follow([GrepQuery("needle")] + (1..<20).map { GrepQuery("absent\($0)") })
+        _ = fixture.run(fixture.task(["a", "b"], for: 0..<20))
+        #expect(fixture.matcher.searches == 2)
+    }
+
     @Test("the shared pass finds a literal of any length at any offset", arguments: 3...13)
     func offsets(_ length: Int) {
         let fixture = ChangeMatchFixture()

@@ -109,7 +109,8 @@ package struct JournalBatchMessage: Equatable {
             /// A state of a key that was current on this owner when the entry was read. The owner
             /// may since have evicted the record or given up its partition.
             case change(Key, ChangedState)
-            /// A version that matches the followed grep. A followed grep has no `change` entries.
+            /// A version that matches the followed grep, or whose value is unreadable. A followed
+            /// grep has no `change` entries.
             case hit(GrepHit)
             /// A version that the followed grep selects but could not search in full here, for
             /// example because its partition has moved away. Another owner may have searched it.

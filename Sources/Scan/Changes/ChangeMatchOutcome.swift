@@ -20,7 +20,8 @@ package struct ChangeMatchOutcome: Sendable {
     }
 
     package let follower: UInt64
-    /// The hits in the order of their documents.
+    /// The hits in the order of their documents. A value that could not be decoded has one even
+    /// without matching lines.
     package internal(set) var hits = HitList()
     /// The position of each hit's document.
     package internal(set) var positions: [UInt64] = []

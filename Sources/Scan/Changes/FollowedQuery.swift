@@ -71,14 +71,12 @@ final class FollowedQuery {
     ) -> Verdict {
         task.withRecord(of: index) { record in
             guard let record else { return .unreadable }
-            if record.holdsElements {
+            if record.holdsElements, query.target != .keys {
                 return searchCollection(record, index, of: task, &matcher, into: &hits)
             }
-            let isHit =
-                matcher.hasMatch(in: record.value.bytes)
-                && matcher.search(
-                    record.value.bytes, key: record.key, version: record.version, after: nil,
-                    hasPassedFilter: true, into: &hits)
+            let isHit = matcher.search(
+                value: record.value, key: record.key, version: record.version, after: nil,
+                into: &hits)
             return isHit ? .hit : .noHit
         }
     }
@@ -102,6 +100,7 @@ final class FollowedQuery {
                 chunks.keys.filter { key in
                     guard !matcher.pollStop(), let chunk = locator.find(key) else { return false }
                     return prefilter.next(in: chunk.value, from: 0, to: chunk.valueLength) != nil
+                        || query.decodesValues && !chunk.valueForms.isEmpty
                 })
         }
         var search = CollectionSearch(reader, query, at: task.time)

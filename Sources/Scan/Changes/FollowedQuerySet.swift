@@ -72,14 +72,14 @@ struct FollowedQuerySet {
     mutating func jobs(for task: ChangeMatchTask) -> [ChangeMatchJob] {
         var jobs: [ChangeMatchJob] = []
         let members = members
-        findCandidates(in: task) { member, index in
+        findCandidates(in: task) { member, index, failures in
             guard let query = members[member] else { return }
             let job = query.job ?? ChangeMatchJob(query, task)
             if query.job == nil {
                 query.job = job
                 jobs.append(job)
             }
-            job.addCandidate(index)
+            job.addCandidate(index, failures: failures)
         }
         for job in jobs {
             job.query.job = nil
@@ -88,42 +88,80 @@ struct FollowedQuerySet {
         return jobs.filter { !$0.isFinished }
     }
 
-    /// Calls `found` with each member of `patterns` that may match a document, and its index.
-    private mutating func findCandidates(in task: ChangeMatchTask, _ found: (Int, Int) -> Void) {
+    /// Calls `found` with each member of `patterns` that may match a document, and its index. For a
+    /// member that only has to report an unreadable string, the last argument has the reasons.
+    private mutating func findCandidates(
+        in task: ChangeMatchTask, _ found: (Int, Int, GrepEncodings?) -> Void
+    ) {
+        var isPlain = task.documents.map(\.isCopiedString)
+        let decodes = !patterns.decoding.isEmpty
         task.copies.withUnsafeBytes { copies in
+            for (index, range) in task.values.enumerated() where decodes && isPlain[index] {
+                isPlain[index] = ValueForms(of: .init(rebasing: copies[range])).isEmpty
+            }
             patterns.findCandidates(in: copies, at: task.values) { member, index in
-                if task.documents[index].isCopiedString { found(member, index) }
+                if isPlain[index] { found(member, index, nil) }
             }
         }
-        for index in task.documents.indices where !task.documents[index].isCopiedString {
+        for index in isPlain.indices where !isPlain[index] {
             task.withRecord(of: index) { record in
                 if let record, !record.holdsElements {
-                    let value = record.value
-                    return patterns.findCandidates(in: value, at: [0..<value.count]) { member, _ in
-                        found(member, index)
-                    }
+                    return findCandidates(inString: record.value) { found($0, index, $1) }
                 }
                 // A document that cannot be read is a candidate for every query, whose job reports
                 // it.
                 let parts = record.flatMap { Self.parts(of: index, root: $0, in: task) }
-                let candidates = parts.map { patterns.candidates(inEscaped: $0) } ?? patterns.all
-                for member in candidates { found(member, index) }
+                let matching = parts.map { candidates(inCollection: $0) } ?? Set(patterns.all)
+                for member in matching.sorted() { found(member, index, nil) }
             }
         }
     }
 
-    /// Returns the stored values of a collection; nil if one is missing or they are too large.
+    private mutating func findCandidates(
+        inString value: UnsafeRawBufferPointer, _ found: (Int, GrepEncodings?) -> Void
+    ) {
+        var matching = patterns.candidates(inSpellingsOf: value)
+        if !patterns.decoding.isEmpty, ValueForms(of: value).contains(.encoded) {
+            let decoded = DecodedValue(value)
+            matching.formUnion(candidates(inDecoded: decoded.textToIndex))
+            if !decoded.failures.isEmpty {
+                for member in patterns.decoding.subtracting(matching).sorted() {
+                    found(member, decoded.encodings)
+                }
+            }
+        }
+        for member in matching.sorted() { found(member, nil) }
+    }
+
+    private mutating func candidates(inCollection parts: [RecordView]) -> Set<Int> {
+        var matching = Set(patterns.candidates(inEscaped: parts.map { $0.value }))
+        var bytes = 0
+        for part in parts where !patterns.decoding.isSubset(of: matching) {
+            guard !part.valueForms.isEmpty else { continue }
+            let (text, isComplete) = part.textToIndex()
+            bytes += text.count
+            let isFiltered = isComplete && bytes <= Self.maxFilteredBytes
+            matching.formUnion(isFiltered ? candidates(inDecoded: text) : patterns.decoding)
+        }
+        return matching
+    }
+
+    private mutating func candidates(inDecoded text: [UInt8]) -> Set<Int> {
+        text.withUnsafeBytes { patterns.candidates(inSpellingsOf: $0) }
+    }
+
+    /// Returns the records of a collection; nil if one is missing or they are too large.
     private static func parts(of index: Int, root: RecordView, in task: ChangeMatchTask)
-        -> [UnsafeRawBufferPointer]?
+        -> [RecordView]?
     {
         guard let number = task.documents[index].location, root.contentType.isChunked else {
-            return [root.value]
+            return [root]
         }
         let location = task.locations[number]
         guard location.bytes <= maxFilteredBytes, task.hasAllChunks(of: index, root: root) else {
             return nil
         }
-        let chunks = location.chunks.values.compactMap { task.record(at: $0)?.value }
-        return chunks.count == location.chunks.count ? [root.value] + chunks : nil
+        let chunks = location.chunks.values.compactMap { task.record(at: $0) }
+        return chunks.count == location.chunks.count ? [root] + chunks : nil
     }
 }

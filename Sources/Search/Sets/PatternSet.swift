@@ -4,7 +4,8 @@ package import GrepvineDistCore
 /// (design decision 0111). It never omits a query that has a hit.
 ///
 /// Queries with required literals share a `LiteralSetScanner`, and other small patterns share a
-/// `PatternUnion`. The rest, such as inverted searches, are candidates for every document.
+/// `PatternUnion`. The rest, such as inverted searches and those of key names, are candidates for
+/// every document.
 package struct PatternSet: Sendable {
     /// Literals of which every hit contains one.
     private struct Requirement {
@@ -38,6 +39,8 @@ package struct PatternSet: Sendable {
     private var isStale = false
     /// The number of times that `scanner` has been built.
     package private(set) var generation = 0
+    /// The members whose queries decode values.
+    package private(set) var decoding: Set<Int> = []
     /// The members that `scanner` looks for.
     private var scanned: [Int] = []
     /// The members that are candidates for every string, for every string with a backslash, and
@@ -64,7 +67,9 @@ package struct PatternSet: Sendable {
     /// since the last search.
     package var prefilter: LiteralPrefilter? {
         guard !isStale, scanned.count == all.count else { return nil }
-        return LiteralPrefilter(scanner: scanner, passesEscapes: !unfilteredWithEscapes.isEmpty)
+        return LiteralPrefilter(
+            scanner: scanner, passesEscapes: !unfilteredWithEscapes.isEmpty,
+            passesOtherForms: !decoding.isEmpty)
     }
 
     /// Adds a query and returns its number, which is the lowest one not in use.
@@ -77,12 +82,13 @@ package struct PatternSet: Sendable {
             lastDocuments.append(0)
         }
         let positions = syntax.positions(upTo: PatternUnion.maxPositions + 1)
-        if member.requirements.isEmpty, query.requiresMatchingLine,
+        if member.requirements.isEmpty, query.requiresMatchingLine, query.target != .keys,
             (1...PatternUnion.maxPositions).contains(positions)
         {
             union.insert(number, syntax)
             member.isInUnion = true
         }
+        if query.decodesValues { decoding.insert(number) }
         (members[number], isStale) = (member, true)
         return number
     }
@@ -90,6 +96,7 @@ package struct PatternSet: Sendable {
     package mutating func remove(_ member: Int) {
         (members[member], isStale) = (nil, true)
         union.remove(member)
+        decoding.remove(member)
     }
 
     /// Records that a member had no hit in some documents for which it was a candidate.
@@ -120,6 +127,19 @@ package struct PatternSet: Sendable {
             for index in ranges.indices { found(member, index) }
         }
         unsafe union.findCandidates(in: buffer, at: ranges, found)
+    }
+
+    /// Returns the members that may match a text as it is, or without its JSON escapes.
+    package mutating func candidates(inSpellingsOf text: UnsafeRawBufferPointer) -> Set<Int> {
+        var found: Set<Int> = []
+        unsafe findCandidates(in: text, at: [0..<text.count]) { member, _ in found.insert(member) }
+        guard !decoding.isEmpty else { return found }
+        unsafe JSONEscapes.forEachSpelling(of: text) { text in
+            unsafe findCandidates(in: text, at: [0..<text.count]) { member, _ in
+                found.insert(member)
+            }
+        }
+        return found
     }
 
     /// Returns the members that may match a collection, given its stored records.
@@ -177,6 +197,7 @@ package struct PatternSet: Sendable {
 
     /// Returns the requirements that the shared scanner can use, those with long literals first.
     private static func requirements(of query: GrepQuery, _ syntax: RegexAST) -> [Requirement] {
+        guard query.target != .keys else { return [] }
         let lists = query.requiresMatchingLine ? RequiredLiterals(syntax).choices : []
         let ofPattern = lists.map { Requirement(literals: $0.map(\.bytes)) }
         let ofPath = query.requiredJSONStrings.map { Requirement(literals: $0, isJSON: true) }

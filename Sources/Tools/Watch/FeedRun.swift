@@ -174,7 +174,7 @@ extension GrepvineGap {
             switch reason {
             case .trimmed: "the nodes discarded changes before they were read"
             case .lost: "nodes restarted or left, and their history was lost"
-            case .unsearched: "some keys could not be searched"
+            case .unsearched: "some keys could not be searched or decoded"
             }
         return "changes of \(partitions) of \(Partition.count) partitions may be missing: \(cause)"
     }

@@ -44,7 +44,8 @@ public struct GrepvineGap: Hashable, Sendable {
         case trimmed
         /// The owners lost their history, because they restarted or left the cluster.
         case lost
-        /// The search of the existing keys was incomplete, or a document could not be searched.
+        /// The search of the existing keys was incomplete, or a document could not be searched
+        /// or decoded.
         case unsearched
     }
 

@@ -20,6 +20,7 @@ extension ChangeQuery {
         if let option = meaninglessOption(of: grep) {
             throw Failure(.badRequest, "a followed grep cannot have \(option)")
         }
+        if let problem = grep.targetProblem { throw Failure(.badRequest, problem) }
         do throws(PatternError) {
             _ = try LineMatcher(grep)
         } catch {
@@ -38,6 +39,7 @@ extension ChangeQuery {
             (grep.maxBytes != nil, "a limit on scanned bytes"),
             (grep.maxReplyBytes != nil, "a limit on the size of a page"),
             (!grep.atLeast.isEmpty, "minimum versions; it reads existing documents at QUORUM"),
+            (grep.target == .unreadableValues, "unreadable values as its target"),
             (includesValues, "values"),
             (includesExpiries, "expiries"),
         ]

@@ -138,6 +138,11 @@ extension ChangeStream {
             delivered.insert(rank, of: candidate.fingerprint)
         }
         outputBytes += candidate.size
+        // No other owner could read the value either. The stream's own greps report it as they end.
+        if let hit = candidate.hit, hit.encodings.isUnreadable {
+            if candidate.source != nil, !candidate.isUnsearched { reportUnsearched(1, &context) }
+            if hit.matchingLines == 0 { return }
+        }
         let hit = candidate.hit.map(ChangeEvent.hit)
         emit(hit ?? .change(candidate.change(includesExpiries: countsExpiry)), &context)
     }

@@ -5,7 +5,7 @@ import GrepvineReplication
 /// could not search. It continues after a timeout, and retries the partitions that were missed.
 package struct FeedSearch {
     enum Outcome: Equatable {
-        /// The search has ended without searching this many partitions.
+        /// The search has ended without searching all values of up to this many partitions.
         case finished(missing: Int)
         case failed(Failure)
     }
@@ -23,6 +23,8 @@ package struct FeedSearch {
     /// The key of the last hit, after which the next grep resumes.
     private var lastKey: Key?
     private var hasNewHits = false
+    /// The number of values that could not be decoded, which no retry would change.
+    private var unreadableValues = 0
     private var retryAt = Instant.start
     /// When the first of the current series of failures occurred.
     private var failingSince: Instant?
@@ -60,15 +62,18 @@ package struct FeedSearch {
             preconditionFailure("a grep was answered with \(response)")
         }
         if let key = batch.hits.lastKey { (lastKey, hasNewHits) = (key, true) }
-        guard let summary = batch.summary else {
+        guard var summary = batch.summary else {
             stream = batch.stream
             return nil
         }
-        if summary.isComplete { return .finished(missing: 0) }
+        unreadableValues += summary.unreadableValues
+        summary.reasons.remove(.unreadable)
+        let missing = min(summary.missingPartitions + unreadableValues, Partition.count)
+        if summary.isComplete { return .finished(missing: missing) }
         if summary.reasons == [.deadline], hasNewHits { return nil }
         let timeout = summary.reasons == [.overloaded] ? timeouts.grep : timeouts.operation
         guard !summary.reasons.contains(.bytes), retry(within: timeout, now: now) else {
-            return .finished(missing: max(1, summary.missingPartitions))
+            return .finished(missing: max(1, missing))
         }
         if !summary.missing.isEmpty {
             (query.partitions, lastKey) = (PartitionSet(summary.missing), nil)

@@ -56,6 +56,13 @@ struct JournalPrefilterTests {
         #expect(reader.read().map(\.summary) == ["hit a"])
     }
 
+    @Test("values in other forms pass", arguments: [EncodedSample.zlib, EncodedSample.escaped])
+    func otherForms(_ value: String) {
+        follow(GrepQuery("needle"))
+        reader.write("a", value)
+        #expect(reader.read().map(\.summary) == ["hit a"])
+    }
+
     @Test("the prefilter is removed with the last follower")
     func removal() {
         follow(GrepQuery("needle"))

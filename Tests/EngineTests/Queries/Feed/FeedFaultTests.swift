@@ -242,6 +242,24 @@ struct FeedFaultTests {
         #expect(candidate.stage == .ready && candidate.state == state)
     }
 
+    @Test("an unreadable value is one gap, and delays no hit")
+    func unreadableValue() {
+        let feed = FeedCluster()
+        var grep = GrepQuery("needle")
+        let reader = feed.open { $0.grep = grep }
+        feed.set("a", EncodedSample.xz)
+        feed.set("b", EncodedSample.zlib)
+        feed.run(for: .milliseconds(500))
+        #expect(reader.lines == ["gap unsearched", "hit b"])
+        let later = feed.open(.existing) { $0.grep = grep }
+        feed.run(for: .milliseconds(200))
+        #expect(later.lines.sorted() == ["end", "gap unsearched", "hit b"])
+        grep = GrepQuery("")
+        (grep.target, grep.output) = (.unreadableValues, .keys)
+        let refused = feed.open { $0.grep = grep }
+        #expect(refused.failure?.code == .badRequest)
+    }
+
     @Test("existing keys without a quorum are a gap (rule F5)")
     func unsearched() {
         let feed = FeedCluster { $0.timeouts.operation = .milliseconds(500) }
