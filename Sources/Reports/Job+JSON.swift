@@ -18,6 +18,7 @@ extension Job {
         json.member("applied", counts.applied)
         json.member("skipped", counts.skipped)
         json.member("rejected", counts.rejected)
+        json.member("unreadable_values", counts.unreadable)
         if case .grep(let work) = specification {
             json.member("expected", work.expectedCount)
         } else {

@@ -35,6 +35,15 @@ extension ClusterTests {
                 #expect(done.contains("completed: 60 of 60 documents deleted"))
                 _ = try await tool("grep needle --consistency quorum", at: 1, exits: 1)
 
+                try await withClient(cluster.proxy(0)) { client in
+                    _ = try await client.set("xz", "/Td6WFoAAATm1rRGAgAhARYAAAB0L+WjAQAFbmVl")
+                    _ = try await client.set("plain", "needle")
+                }
+                _ = try await tool("grep needle --delete --dry-run", exits: 3)
+                let partial = try await tool("grep needle --delete --yes", exits: 3)
+                #expect(partial.contains("\n  xz\n") && partial.contains("deleted, 1 unreadable"))
+                #expect(try await tool("grep --unreadable --delete --yes").contains("1 of 1"))
+
                 _ = try cluster.redis(0).call("RPUSH", "queue", "hay", "straw")
                 let preview = try await tool("grep hay --delete --dry-run")
                 #expect(preview.hasPrefix("41 documents match, including 1 whole collection"))
@@ -45,7 +54,7 @@ extension ClusterTests {
                 cluster.kill9(0)
                 #expect(try await tool("jobs wait \(id)", at: 1).contains("completed"))
                 #expect(try await tool("ttl key99", at: 1).hasPrefix("35"))
-                #expect(try await tool("jobs --json", at: 2).split(separator: "\n").count == 2)
+                #expect(try await tool("jobs --json", at: 2).split(separator: "\n").count == 4)
                 _ = try await tool("jobs cancel \(id)", at: 2, exits: 1)
                 _ = try await tool("jobs show unknown", at: 2, exits: 2)
             }

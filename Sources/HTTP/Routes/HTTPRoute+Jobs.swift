@@ -73,6 +73,7 @@ extension HTTPRoute {
             "created": time, "updated": time, "applied": .integer, "skipped": .integer,
             "rejected": .integer, "expected": .integer.orNull, "parts": parts,
             "workers": .array(of: worker), "errors": .array(of: error),
+            "unreadable_values": .integer,
         ])
     }
 }

@@ -10,6 +10,8 @@ final class ChangeMatchJob {
     private(set) var outcomes: [ChangeMatchOutcome] = []
     /// The indexes of the documents that the shared pass did not rule out, ascending.
     var candidates: [Int] = []
+    /// The encodings of the unreadable candidates that cannot match, and are not decoded again.
+    private var failures: [Int: GrepEncodings] = [:]
     /// The number of candidates that have been processed.
     private(set) var progress = 0
     /// The number of candidates that were searched and had no hit.
@@ -28,9 +30,10 @@ final class ChangeMatchJob {
 
     /// Adds a document if it may concern a follower. The other filters can be expensive, and are
     /// left to the job's turns.
-    func addCandidate(_ index: Int) {
+    func addCandidate(_ index: Int, failures: GrepEncodings?) {
         guard !followers.isEmpty, task.withHeader(of: index, query.hasPrefix) else { return }
         candidates.append(index)
+        if let failures { self.failures[index] = failures }
     }
 
     var isFinished: Bool { progress == candidates.count }
@@ -44,7 +47,15 @@ final class ChangeMatchJob {
             progress += 1
             return
         }
-        let verdict = query.search(index, of: task, &matcher, into: &hits)
+        var verdict = FollowedQuery.Verdict.hit
+        if let encodings = failures[index] {
+            task.withHeader(of: index) {
+                hits.append(
+                    key: $0.key, version: $0.version, matchingLines: 0, encodings: encodings)
+            }
+        } else {
+            verdict = query.search(index, of: task, &matcher, into: &hits)
+        }
         defer { if !hits.isEmpty { hits.removeLast() } }
         if matcher.isStopped { return }
         if verdict == .unreadable { return skipNext(.unreadable) }

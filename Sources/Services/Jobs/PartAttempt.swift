@@ -45,7 +45,7 @@ struct PartAttempt {
         guard case .grep(let work) = job.specification else { return nil }
         let part = job.parts[lease.part]
         (self.lease, self.work, owner, range) = (lease, work, job.owner, part.range)
-        // Rejected documents stay in place, and this attempt finds them again.
+        // Rejected and unreadable documents stay in place, and this attempt finds them again.
         counts = JobCounts(applied: part.counts.applied, skipped: part.counts.skipped)
         (renewedAt, nextReport, nextStep) = (now, now + Self.reportInterval, now)
     }
@@ -88,7 +88,8 @@ struct PartAttempt {
         }
         queue = accepted[...]
         (search, stream) = batch.summary == nil ? (.paused, batch.stream) : (.ended, nil)
-        guard let summary = batch.summary, !summary.isComplete else { return }
+        counts.unreadable += batch.summary?.unreadableValues ?? 0
+        guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
         fail(
             Failure(

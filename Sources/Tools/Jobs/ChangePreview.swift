@@ -7,12 +7,15 @@ struct ChangePreview {
     private struct Matches {
         var count = 0
         var keys: [Key] = []
+        var unreadableValues = 0
     }
 
     private static let maxKeys = 5
+    private static let maxUnreadableKeys = 100
 
     private let all: Matches
     private let collections: Matches
+    private var unreadableKeys: [Key] = []
 
     init(_ work: GrepJob, _ client: Client) async throws {
         let all = try await Self.search(work, client)
@@ -24,6 +27,15 @@ struct ChangePreview {
             collections = try await Self.search(narrowed, client)
         }
         (self.all, self.collections) = (all, collections)
+        guard all.unreadableValues > 0 else { return }
+        var listing = work
+        listing.query.target = .unreadableValues
+        listing.query.output = .keys
+        listing.query.pattern = ""
+        listing.query.options = GrepQuery.Options()
+        listing.query.filter.jsonPath = nil
+        unreadableKeys = try await Self.search(listing, client, keeping: Self.maxUnreadableKeys)
+            .keys
     }
 
     /// Previews the deletion of the keys that `--db`, `--prefix` and `--glob` select.
@@ -48,16 +60,30 @@ struct ChangePreview {
     var keyLines: String {
         var names: [String] = collections.keys.map { "\($0) (collection)" }
         for key in all.keys where !collections.keys.contains(key) { names.append("\(key)") }
-        let rest = count - names.count
-        if rest > 0 { names.append("and \(BenchReport.grouped(rest)) more") }
-        return names.map { "  \(Job.printable($0))\n" }.joined()
+        return Self.lines(names, of: count)
+    }
+
+    /// A warning that names the values that could not be searched in full; nil if there are none.
+    var warning: String? {
+        let count = all.unreadableValues
+        guard count > 0 else { return nil }
+        let values = count == 1 ? "1 value is" : "\(BenchReport.grouped(count)) values are"
+        let keys = Self.lines(unreadableKeys.map { "\($0)" }, of: count).dropLast()
+        return "incomplete: \(values) unreadable and may hide a match (--unreadable):\n\(keys)"
     }
 
     var json: String {
         JSONWriter.line { json in
             json.member("matched", count)
             json.member("collections", collections.count)
+            json.member("unreadable_values", all.unreadableValues)
         }
+    }
+
+    private static func lines(_ names: [String], of count: Int) -> String {
+        let rest = count - names.count
+        let lines = rest > 0 ? names + ["and \(BenchReport.grouped(rest)) more"] : names
+        return lines.map { "  \(Job.printable($0))\n" }.joined()
     }
 
     private static func list(
@@ -76,15 +102,19 @@ struct ChangePreview {
         return matches
     }
 
-    private static func search(_ work: GrepJob, _ client: Client) async throws -> Matches {
+    private static func search(_ work: GrepJob, _ client: Client, keeping limit: Int = maxKeys)
+        async throws -> Matches
+    {
         var matches = Matches()
         for try await event in client.grep(work.searchQuery) {
             switch event {
             case .hit(let hit):
                 guard work.covers(hit.version) else { break }
                 matches.count += 1
-                if matches.count <= maxKeys { matches.keys.append(hit.key) }
+                if matches.count <= limit { matches.keys.append(hit.key) }
             case .summary(var summary):
+                matches.unreadableValues = summary.unreadableValues
+                guard !summary.coversAllPartitions else { break }
                 summary.cursor = nil
                 let outcome = GrepOutcome(summary, hasMatches: true, query: nil)
                 guard let problem = outcome.messages.first else { break }

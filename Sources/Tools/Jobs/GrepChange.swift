@@ -55,10 +55,12 @@ struct GrepChange {
         if !values.toggle("dry-run") { work.cutoff = try await client.jobs(.cutoff).cutoff }
         let preview = try await ChangePreview(work, client)
         work.expectedCount = preview.count
+        if let warning = preview.warning { console.printMessage("grepvine: \(warning)") }
         guard preview.count > 0, !values.toggle("dry-run") else {
             console.output.write(
                 values.toggle("json")
                     ? preview.json : "\(preview.summary); nothing was changed\n\(preview.keyLines)")
+            if preview.warning != nil { return .partial }
             return preview.count > 0 ? .success : .negative
         }
         try confirm(preview)
@@ -77,7 +79,7 @@ struct GrepChange {
         }
         guard !values.toggle("no-wait") else {
             invocation.print(report) { $0.id + "\n" }
-            return .success
+            return preview.warning == nil ? .success : .partial
         }
         console.printMessage("job \(id) started")
         return try await JobWatcher(id: id, invocation: invocation).wait(client, from: report)

@@ -20,6 +20,9 @@ extension Job {
             text += ", \(BenchReport.grouped(counts.skipped)) changed meanwhile"
         }
         if counts.rejected > 0 { text += ", \(BenchReport.grouped(counts.rejected)) rejected" }
+        if counts.unreadable > 0 {
+            text += ", \(BenchReport.grouped(counts.unreadable)) unreadable"
+        }
         return state == .completed ? text : text + ", \(doneParts) of \(parts.count) parts done"
     }
 
@@ -71,6 +74,12 @@ extension Job {
         guard case .grep(let work) = specification else { return [("file", subject)] }
         var rows = [(work.query.options.inverted ? "not pattern" : "pattern", subject)]
         if isFinished { rows = [] }
+        switch work.query.target {
+        case .values: break
+        case .rawValues: rows.append(("target", "stored bytes"))
+        case .keys: rows.append(("target", "key names"))
+        case .unreadableValues: rows = [("target", "unreadable values")]
+        }
         if !work.query.keyPrefix.isEmpty {
             rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))
         }

@@ -42,7 +42,8 @@ extension Command {
         summary: "Show a job's progress until it has finished.",
         details: [
             "Exit code 1 means that --timeout expired, 3 that the job was cancelled, has failed or"
-                + " has rejected documents. Interrupting the command does not stop the job."
+                + " has rejected or unreadable documents. Interrupting the command does not stop"
+                + " the job."
         ]
     ) { invocation in
         try await invocation.cluster.use { client in

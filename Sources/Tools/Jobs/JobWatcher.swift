@@ -76,6 +76,10 @@ struct JobWatcher {
                 "grepvine: \(job.repeatedParts) of \(job.parts.count) parts had to be resumed, so"
                     + " the counts may be too low")
         }
-        return .success
+        guard job.counts.unreadable > 0 else { return .success }
+        console.printMessage(
+            "grepvine: incomplete: unreadable values may still hold a match; list their keys with"
+                + " `grepvine grep --unreadable`")
+        return .partial
     }
 }

@@ -88,6 +88,28 @@ struct JobWorkerTests {
         #expect(try node.text(of: key) == "needle again")
     }
 
+    @Test(
+        "a job deletes what its target selects, and repeats no part for an unreadable value",
+        arguments: [
+            (.values, ["e/plain", "e/zlib"]), (.rawValues, ["e/plain"]), (.keys, ["e/needle"]),
+            (.unreadableValues, ["e/xz"]),
+        ] as [(GrepQuery.Target, [String])])
+    func targets(_ target: GrepQuery.Target, _ expected: [String]) throws {
+        let values = [
+            "e/plain": "needle", "e/needle": "hay", "e/zlib": EncodedSample.zlib,
+            "e/xz": EncodedSample.xz,
+        ]
+        for (key, value) in values { try set(Key(key), value) }
+        var query = GrepQuery(target == .unreadableValues ? "" : "needle")
+        (query.target, query.keyPrefix) = (target, Array("e/".utf8))
+        _ = try report(.create(.grep(GrepJob(query, .delete)), id: "j"))
+        let job = try finish()
+        #expect(job.state == .completed && job.repeatedParts == 0)
+        #expect(job.counts.unreadable == (target == .values ? 1 : 0))
+        let deleted = try values.keys.filter { try node.text(of: Key($0)) == nil }
+        #expect(deleted.sorted() == expected)
+    }
+
     @Test("an expiry job gives the matching documents a time to live")
     func expiry() throws {
         try set("plain", "hay")

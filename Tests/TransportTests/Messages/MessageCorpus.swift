@@ -41,7 +41,7 @@ enum MessageCorpus {
     }()
     private static let lease = JobLease(job: "j", part: 0, token: .max)
     private static let progress = JobProgress(
-        cursor: 4, counts: JobCounts(applied: 1, skipped: 2, rejected: 3, lines: 4),
+        cursor: 4, counts: JobCounts(applied: 1, skipped: 2, rejected: 3, lines: 4, unreadable: 5),
         errors: [JobError(code: "c", message: "m")])
 
     static let requests: [Request] = [

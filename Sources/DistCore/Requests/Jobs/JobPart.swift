@@ -40,17 +40,23 @@ package struct JobCounts: Hashable, Sendable {
     package var rejected: Int
     /// Lines that an import has read.
     package var lines: Int
+    /// Values that the search could not decode in full, and that may therefore hide a match.
+    package var unreadable: Int
 
-    package init(applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0) {
+    package init(
+        applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0, unreadable: Int = 0
+    ) {
         (self.applied, self.skipped, self.rejected, self.lines) = (
             applied, skipped, rejected, lines
         )
+        self.unreadable = unreadable
     }
 
     package static func + (left: JobCounts, right: JobCounts) -> JobCounts {
         JobCounts(
             applied: left.applied + right.applied, skipped: left.skipped + right.skipped,
-            rejected: left.rejected + right.rejected, lines: left.lines + right.lines)
+            rejected: left.rejected + right.rejected, lines: left.lines + right.lines,
+            unreadable: left.unreadable + right.unreadable)
     }
 }
 

@@ -52,6 +52,7 @@ package enum JobSpecification: Hashable, Sendable {
             return length > Self.maxTextLength ? "the name of the file is too long" : nil
         case .grep(let job):
             if restarts { return "only an import can be restarted" }
+            if let problem = job.searchQuery.targetProblem { return problem }
             if case .expire(let ttl) = job.action, !GrepJob.lifetimes.contains(ttl) {
                 return "the time to live must be between 1 ms and 100 years"
             }

@@ -81,8 +81,10 @@ extension MsgpackWriter {
     }
 
     mutating func write(_ counts: JobCounts) {
-        writeArray(count: 4)
-        for count in [counts.applied, counts.skipped, counts.rejected, counts.lines] {
+        writeArray(count: 5)
+        for count in [
+            counts.applied, counts.skipped, counts.rejected, counts.lines, counts.unreadable,
+        ] {
             write(count: count)
         }
     }
@@ -165,10 +167,10 @@ extension MsgpackReader {
     }
 
     mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
-        try enterArray(exactly: 4)
+        try enterArray(exactly: 5)
         return JobCounts(
             applied: try readCount(), skipped: try readCount(), rejected: try readCount(),
-            lines: try readCount())
+            lines: try readCount(), unreadable: try readCount())
     }
 
     mutating func readJobErrors() throws(MsgpackError) -> [JobError] {
