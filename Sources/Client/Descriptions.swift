@@ -102,7 +102,12 @@ extension GrepQuery: CustomStringConvertible {
     /// The pattern and the key prefix, such as `grep "error" in "logs/"`.
     public var description: String {
         let scope = keyPrefix.isEmpty ? "" : " in \(Key(keyPrefix).description.debugDescription)"
-        return "grep \(pattern.debugDescription)\(scope)"
+        return switch target {
+        case .values: "grep \(pattern.debugDescription)\(scope)"
+        case .rawValues: "grep --raw \(pattern.debugDescription)\(scope)"
+        case .keys: "grep --keys \(pattern.debugDescription)\(scope)"
+        case .unreadableValues: "grep --unreadable\(scope)"
+        }
     }
 }
 

@@ -20,7 +20,7 @@ extension Failure.Code {
     public static let tlsFailed = GrepvineFailure.Code(rawValue: "tls-failed")
     /// A node's response does not match the request.
     public static let badResponse = GrepvineFailure.Code(rawValue: "bad-response")
-    /// A value could not be encoded as JSON, or decoded as the requested type.
+    /// A value could not be encoded as JSON, decoded as the requested type, or read by a grep.
     public static let badValue = GrepvineFailure.Code(rawValue: "bad-value")
 }
 

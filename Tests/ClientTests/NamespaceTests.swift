@@ -101,7 +101,7 @@ struct NamespaceTests {
         "an incomplete listing or sequence of hits throws",
         arguments: [
             (GrepSummary.IncompleteReason.unreachable, Failure.Code.unavailable),
-            (.deadline, .timedOut),
+            (.deadline, .timedOut), (.unreadable, .badValue),
         ])
     func incomplete(reason: GrepSummary.IncompleteReason, code: Failure.Code) async throws {
         let cluster = try FakeCluster(1)

@@ -88,7 +88,7 @@ extension ClusterTests {
         ) async throws {
             for pattern in patterns {
                 let ours = try await tool(
-                    ["grep", "--server", servers.joined(separator: ",")] + pattern)
+                    ["grep", "--raw", "-a", "--server", servers.joined(separator: ",")] + pattern)
                 let theirs = try await ServerProcess.run(
                     ripgrep,
                     ["--no-config", "--no-ignore", "--hidden", "-a", "--no-heading", "--sort=path"]

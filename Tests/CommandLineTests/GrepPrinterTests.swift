@@ -45,7 +45,7 @@ struct GrepPrinterTests {
     @Test("the output matches ripgrep's byte for byte", arguments: cases)
     func equalBytes(_ flags: String) throws {
         let argv = flags.split(separator: " ").map(String.init)
-        let ours = try Self.ours(argv)
+        let ours = try Self.ours(["-a"] + argv)
         let theirs = try Ripgrep.run(argv, over: Self.documents)
         #expect(ours.code.rawValue == theirs.code)
         #expect(
@@ -73,19 +73,19 @@ struct GrepPrinterTests {
         for (line, expected) in zip(ours, theirs).prefix(3) { #expect(line == expected) }
     }
 
-    @Test("a value with a NUL byte is searched by default and reported as a binary match")
-    func binaryByDefault() throws {
+    @Test("with --binary, a value with a NUL byte is reported as a binary match")
+    func binaryValue() throws {
         let documents = [(key: "a", text: Array("x\0foo\n".utf8)), (key: "b", text: [0x66, 0])]
         #expect(
-            try Self.ours(["^foo"], over: documents).bytes
+            try Self.ours(["--binary", "^foo"], over: documents).bytes
                 == Ripgrep.run(["--no-mmap", "^foo"], over: documents).bytes)
     }
 
     @Test(
-        "a matching element with a NUL byte is replaced by the notice of a binary match",
+        "with --binary, a matching element with a NUL byte is replaced by a notice",
         arguments: [["-N"], ["-N", "-C", "1"]])
     func binaryElement(flags: [String]) throws {
-        let (values, arguments) = try ToolRun.values("grep", flags + ["foo"])
+        let (values, arguments) = try ToolRun.values("grep", flags + ["--binary", "foo"])
         let request = try GrepCommandOptions(
             values, arguments: arguments, console: ToolRun.console())
         let lines = ["a\0foo", "foo"].enumerated().map {
@@ -110,7 +110,7 @@ struct GrepPrinterTests {
             var data = try #require(record["data"] as? [String: Any])
             for name in [
                 "version", "complete", "cursor", "deadline_passed", "limit_reached",
-                "missing_partitions", "reasons", "elapsed_total", "stats",
+                "missing_partitions", "reasons", "elapsed_total", "stats", "unreadable_values",
             ] {
                 if name == "stats", let stats = data["stats"] as? [String: Any] {
                     data["matches"] = stats["matches"]
@@ -130,7 +130,7 @@ struct GrepPrinterTests {
         _ argv: [String],
         over documents: [(key: String, text: [UInt8])] = GrepPrinterTests.documents
     ) throws -> (code: ExitCode, bytes: [UInt8]) {
-        let (values, arguments) = try ToolRun.values("grep", argv)
+        let (values, arguments) = try ToolRun.values("grep", ["--raw"] + argv)
         let request = try GrepCommandOptions(
             values, arguments: arguments, console: ToolRun.console())
         var matcher = try LineMatcher(request.query)

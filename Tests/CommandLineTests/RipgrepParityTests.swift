@@ -170,7 +170,7 @@ struct RipgrepParityTests {
         let stats = data["stats"] as? [String: Any] ?? [:]
         for name in [
             "version", "complete", "cursor", "deadline_passed", "limit_reached",
-            "missing_partitions", "reasons", "elapsed_total",
+            "missing_partitions", "reasons", "elapsed_total", "unreadable_values",
         ] { data[name] = nil }
         let kept = ["matches", "matched_lines", "searches_with_match"]
         data["stats"] = kept.map { "\(stats[$0] as? Int ?? 0)" }

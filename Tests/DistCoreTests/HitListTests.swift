@@ -14,7 +14,7 @@ struct HitListTests {
                 .init(
                     number: 300, offset: 1 << 33, text: Array(repeating: 97, count: 200),
                     isMatch: true, matches: [0..<0, 130..<200], hasLineFeed: false),
-            ], binaryOffset: 0),
+            ], binaryOffset: 0, encodings: [.zlib, .damaged]),
         DocumentHit(key: "counted", version: .zero, matchingLines: 70_000, matches: 1 << 35),
     ]
 

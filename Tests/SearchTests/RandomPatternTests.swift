@@ -66,7 +66,9 @@ struct RandomPatternTests {
             if pattern.contains(/\$.*\^/) { continue }
             guard let expected = try oracle.found(pattern, options: options) else { continue }
             compared += 1
-            var matcher = try LineMatcher(GrepQuery(pattern, options: options))
+            var query = GrepQuery(pattern, options: options)
+            query.target = .rawValues
+            var matcher = try LineMatcher(query)
             for (document, lines) in zip(documents, expected) {
                 let found = matcher.found(in: document)
                 let text = String(decoding: document, as: UTF8.self)

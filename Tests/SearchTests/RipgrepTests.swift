@@ -64,6 +64,8 @@ struct RipgrepTests {
     private func expectSame(
         _ query: GrepQuery, _ expected: [[FoundLine]], _ options: String
     ) throws {
+        var query = query
+        query.target = .rawValues
         var matcher = try LineMatcher(query)
         let comparesMatches =
             !options.contains("w") && !query.pattern.contains("\\A")

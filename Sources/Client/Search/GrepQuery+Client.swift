@@ -38,12 +38,16 @@ extension GrepSummary {
             case .bytes?: .tooLarge
             case .overloaded?: .overloaded
             case .stale?: .stale
+            case .unreadable?: .badValue
             }
         throw Failure(code, "the results are incomplete: \(gapDescription)")
     }
 
     var gapDescription: String {
-        "\(missingPartitions) of \(Partition.count) partitions were not searched completely"
-            + " (\(reasonNames.joined(separator: ", ")))"
+        let values = "\(unreadableValues) unreadable \(unreadableValues == 1 ? "value" : "values")"
+        guard !coversAllPartitions else { return values }
+        let suffix = unreadableValues > 0 ? "; \(values)" : ""
+        return "\(missingPartitions) of \(Partition.count) partitions were not searched completely"
+            + " (\(reasonNames.joined(separator: ", ")))\(suffix)"
     }
 }

@@ -13,8 +13,8 @@ extension Client {
     /// Searches the documents of the whole cluster and streams the hits in key order.
     ///
     /// Nothing is sent until iteration starts. Leaving the loop early stops the search on every
-    /// node. Check the summary's `isComplete`: partitions that could not be searched are reported
-    /// there.
+    /// node. Check the summary's `isComplete`: partitions and values that could not be searched are
+    /// reported there.
     ///
     ///     for try await event in client.grep(GrepQuery("error|warning")) {
     ///         switch event {
@@ -63,8 +63,8 @@ public struct GrepStream: AsyncSequence, Sendable {
     }
 
     /// The hits without the summary. If the results are incomplete, iteration throws `unavailable`,
-    /// `timedOut`, `overloaded`, `stale` or `tooLarge` after the last hit. Reaching the query's
-    /// `limit` is not an error.
+    /// `timedOut`, `overloaded`, `stale` or `tooLarge` after the last hit, or `badValue` if the
+    /// only reason is an unreadable value. Reaching the query's `limit` is not an error.
     public var hits: some AsyncSequence<GrepHit, any Error> & Sendable {
         compactMap { event throws -> GrepHit? in
             switch event {

@@ -1,6 +1,6 @@
 /// The encodings that a search removed from a value, and the reasons why it could not read all of
 /// the value.
-public struct GrepEncodings: OptionSet, Hashable, Sendable {
+public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConvertible {
     /// One bit for each member.
     public let rawValue: UInt16
 
@@ -37,6 +37,9 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable {
     public var names: [String] {
         Self.allNames.enumerated().filter { rawValue >> $0.offset & 1 == 1 }.map(\.element)
     }
+
+    /// The names of the members, separated by commas.
+    public var description: String { names.joined(separator: ", ") }
 
     private static let allNames = [
         "base64", "zlib", "gzip", "zstd", "lz4", "json-escapes", "xz", "bzip2", "damaged",

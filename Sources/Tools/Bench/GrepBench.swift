@@ -90,7 +90,7 @@ struct GrepBench {
             result.latency.record(CurrentProcess.monotonicNanoseconds - start)
             result.search.record(
                 Int64(clamping: result.summary.nodeStats.map(\.stats.nanoseconds).max() ?? 0))
-            if !result.summary.isComplete { result.isComplete = false }
+            if !result.summary.coversAllPartitions { result.isComplete = false }
             runs += 1
         }
         return result

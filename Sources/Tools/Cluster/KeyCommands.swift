@@ -11,7 +11,7 @@ extension Command {
         details: [
             "Prints the exact bytes of the value. On a terminal, a newline is added if"
                 + " the value does not end with one. Exit code 1 means that the key does not"
-                + " exist."
+                + " exist, and 3 that --decode could not read all of the value."
         ]
     ) { invocation in
         let level = invocation.values.consistency("consistency")
@@ -19,15 +19,21 @@ extension Command {
         let entry = try await invocation.cluster.use {
             try await $0.get(invocation.key, consistency: level, atLeast: version)
         }
-        guard let entry else { return invocation.reportNotFound() }
+        guard var entry else { return invocation.reportNotFound() }
+        let encodings: GrepEncodings =
+            invocation.values.toggle("decode") ? entry.removeEncodings() : []
         let output = invocation.console.output
         if invocation.values.toggle("json") {
-            output.write(bytes: EntryFormatter.json(entry, of: invocation.key))
+            output.write(
+                bytes: EntryFormatter.json(entry, of: invocation.key, encodings: encodings))
         } else {
             output.write(bytes: entry.value)
             if output.isTerminal, entry.value.last != .lineFeed { output.write("\n") }
         }
-        return .success
+        guard encodings.isUnreadable else { return .success }
+        invocation.console.printMessage(
+            "grepvine: incomplete: \(invocation.key) is unreadable (\(encodings))")
+        return .partial
     }
 
     package static let set = Command(
@@ -159,7 +165,7 @@ enum ValueArgumentReader {
 enum EntryFormatter {
     /// Returns the entry as one line of JSON. A key or value that is not UTF-8 is encoded in
     /// Base64.
-    static func json(_ entry: Entry, of key: Key) -> [UInt8] {
+    static func json(_ entry: Entry, of key: Key, encodings: GrepEncodings = []) -> [UInt8] {
         var bytes: [UInt8] = []
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("key", data: key.bytes)
@@ -168,6 +174,7 @@ enum EntryFormatter {
             json.member("version", "\(entry.version)")
             json.member("expiry", entry.expiry?.milliseconds)
             json.member("mayBeStale", entry.mayBeStale)
+            if !encodings.isEmpty { json.member("encodings", encodings.names) }
         }
         return bytes
     }

@@ -38,7 +38,7 @@ extension PrefixStatistics {
             case .unreachable: "no replica is reachable"
             case .deadline: "timed out (--timeout)"
             case .stale: "some keys were counted on replicas that may have missed writes"
-            case .bytes, .overloaded: reason.name
+            case .bytes, .overloaded, .unreadable: reason.name
             }
         }
         let missing = "\(missingPartitions) of \(Partition.count) partitions not counted: "

@@ -8,10 +8,12 @@ extension Command {
         details: [
             "Flags and output follow ripgrep, with keys in place of paths; results are"
                 + " sorted by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
-                + " partitions could not be searched (listed on standard error).",
+                + " partitions or values could not be searched (see standard error).",
             "Patterns use RE2 syntax and match in linear time; backreferences and"
-                + " look-around are not supported. As in ripgrep, the search of a document"
-                + " stops at its first NUL byte; use -a to search binary data as text.",
+                + " look-around are not supported.",
+            "Values are also searched after removing zlib, gzip, zstd, LZ4, base64 and JSON"
+                + " escapes. Of a binary line, the text around each match is printed, with"
+                + " hexadecimal escapes.",
             "With --delete or --expire, counts the matching documents at QUORUM, asks, and starts a"
                 + " job that changes them. Documents written after the count began are left alone."
                 + " Interrupting the command does not stop the job; see `grepvine jobs`.",
@@ -19,7 +21,8 @@ extension Command {
                 + " is written, until Ctrl-C, --limit, --timeout or --once ends it. The exit code"
                 + " is 3 if matches may have been missed.",
             "With --files, searches local files like `rg -uu --sort path`: in path order,"
-                + " including hidden and ignored files.",
+                + " including hidden and ignored files. The search of a file stops at its first"
+                + " NUL byte, unless -a is given.",
         ],
         unsupportedFlags: UnsupportedGrepFlags.reasons
     ) { invocation in

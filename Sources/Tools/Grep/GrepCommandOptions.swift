@@ -16,7 +16,13 @@ struct GrepCommandOptions {
         _ values: ResolvedSettings, arguments: [RawArgument], console: Console
     ) throws(CommandError) {
         var arguments = arguments[...]
-        let patterns = try Self.patterns(values, &arguments, console)
+        let target = try Self.target(values)
+        var patterns = [""]
+        if target != .unreadableValues {
+            patterns = try Self.patterns(values, &arguments, console)
+        } else if !arguments.isEmpty || values.isGiven("regexp") || values.isGiven("file") {
+            throw CommandError("--unreadable takes no pattern")
+        }
         isQuiet = values.toggle("quiet") && !values.toggle("stats")
         if values.toggle("files") {
             guard values.optionalInteger("limit") == nil else {
@@ -46,6 +52,7 @@ struct GrepCommandOptions {
             files = nil
         }
         query = Self.query(of: patterns, values)
+        query.target = target
         query.filter = try Self.filter(values)
         try query.selectKeys(values)
         query.consistency = values.grepConsistency
@@ -54,6 +61,21 @@ struct GrepCommandOptions {
         try configureFormat(values)
         configureContext(values)
         configureBinaryMode(values)
+        if let problem = query.targetProblem { throw CommandError(problem) }
+    }
+
+    private static func target(_ values: ResolvedSettings) throws(CommandError) -> GrepQuery.Target
+    {
+        let conflicts = [
+            ["raw", "keys", "unreadable", "search-zip"], ["keys", "unreadable", "files"],
+        ]
+        for given in conflicts.map({ $0.filter(values.toggle) }) where given.count > 1 {
+            throw CommandError("--\(given[0]) cannot be used with --\(given[1])")
+        }
+        if values.toggle("keys") { return .keys }
+        if values.toggle("unreadable") { return .unreadableValues }
+        if values.toggle("search-zip") { return .values }
+        return values.toggle("raw") || values.toggle("files") ? .rawValues : .values
     }
 
     private static func patterns(
@@ -164,6 +186,7 @@ struct GrepCommandOptions {
     private mutating func configureFormat(_ values: ResolvedSettings) throws(CommandError) {
         let counts = values.toggle("count") || values.toggle("count-matches")
         let keys = values.toggle("files-with-matches") || values.toggle("files-without-match")
+        let listsUnreadable = query.target == .unreadableValues
         if values.toggle("json") {
             if counts || keys {
                 throw CommandError(
@@ -171,15 +194,18 @@ struct GrepCommandOptions {
                         + " --files-with-matches or --files-without-match")
             }
             style.format = .json
+            if listsUnreadable { query.output = .keys }
         } else if counts {
             let countsMatches = values.toggle("count-matches") || style.onlyMatching
             style.format = countsMatches && !query.options.inverted ? .matchCounts : .counts
             query.output = style.format == .counts ? .lineCounts : .matchCounts
-        } else if keys || isQuiet {
+        } else if keys || isQuiet || listsUnreadable
+            || (query.target == .keys && !style.onlyMatching)
+        {
             style.format = .keys
             query.output = values.toggle("files-without-match") ? .keysWithoutMatch : .keys
         }
-        if style.omitsHits, query.output != .keysWithoutMatch {
+        if style.omitsHits, query.output != .keysWithoutMatch, !listsUnreadable {
             query.output = query.options.inverted ? .lineCounts : .matchCounts
         }
         if isQuiet, query.limit == nil { query.limit = 1 }
@@ -198,8 +224,11 @@ struct GrepCommandOptions {
     private mutating func configureBinaryMode(_ values: ResolvedSettings) {
         if values.toggle("text") {
             query.binary = .text
+        } else if values.toggle("binary") {
+            query.binary = .report
         } else {
-            query.binary = values.toggle("binary") || files == nil ? .report : .skip
+            query.binary = files == nil ? .text : .skip
+            style.escapesBinaryLines = files == nil
         }
         style.skipsBinary = query.binary == .skip
         // With JSON output, a binary document's matching lines are all printed, with the offset of

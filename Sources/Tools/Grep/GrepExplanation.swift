@@ -14,8 +14,9 @@ struct GrepExplanation {
 
     func run(_ client: Client) async throws -> ExitCode {
         var query = query
-        query.output = .lineCounts
-        let plan = try? TrigramPlan(query)
+        if query.target != .unreadableValues { query.output = .lineCounts }
+        let usesIndex = query.target == .values || query.target == .rawValues
+        let plan = usesIndex ? (try? TrigramPlan(query)) : nil
         let start = CurrentProcess.monotonicNanoseconds
         var (documents, lines) = (0, 0)
         var summary = GrepSummary()
@@ -29,7 +30,7 @@ struct GrepExplanation {
         }
         let elapsed = CurrentProcess.monotonicNanoseconds - start
         let statistics =
-            summary.nodeStats.isEmpty && summary.isComplete
+            summary.nodeStats.isEmpty && summary.coversAllPartitions
             ? "no statistics: nodes report them only to users who may search all keys\n"
             : Self.table(summary.nodeStats)
         console.output.write((plan?.description ?? "") + "\n" + statistics)

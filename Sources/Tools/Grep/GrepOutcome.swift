@@ -25,9 +25,16 @@ package struct GrepOutcome: Hashable {
         let cursor = isTerminal ? nil : summary.cursor
         let continuationHint = cursor.map { "; continue with --cursor \($0)" } ?? ""
         var messages: [String] = []
-        if !summary.isComplete {
+        if !summary.coversAllPartitions {
             let hint = summary.deadlinePassed ? continuationHint : ""
             messages.append("incomplete: \(Self.describeMissing(summary))\(hint)")
+        }
+        if summary.reasons.contains(.unreadable) {
+            let count = summary.unreadableValues
+            messages.append(
+                "incomplete: \(count) compressed \(count == 1 ? "value is" : "values are")"
+                    + " unreadable and may hide a match; list the keys with"
+                    + " `grepvine grep --unreadable`")
         }
         if summary.limitReached, let query {
             messages.append(
@@ -45,20 +52,22 @@ package struct GrepOutcome: Hashable {
 
     /// Describes which partitions were not fully searched, and why.
     private static func describeMissing(_ summary: GrepSummary) -> String {
-        let reasons = GrepSummary.IncompleteReason.allCases.filter(summary.reasons.contains).map {
-            reason in
-            switch reason {
-            case .unreachable: "too few live replicas are in sync"
-            case .deadline: "timed out (--timeout)"
-            case .bytes:
-                "a node reached its scan limit (--max-bytes), or one document's hits"
-                    + " exceed the reply size limit"
-            case .overloaded: "the replicas are running too many searches"
-            case .stale:
-                "the live replicas may have missed writes, or lack the version given by"
-                    + " --at-least"
+        let reasons = GrepSummary.IncompleteReason.allCases.filter(summary.reasons.contains)
+            .compactMap {
+                reason -> String? in
+                switch reason {
+                case .unreachable: "too few live replicas are in sync"
+                case .deadline: "timed out (--timeout)"
+                case .bytes:
+                    "a node reached its scan limit (--max-bytes), or one document's hits"
+                        + " exceed the reply size limit"
+                case .overloaded: "the replicas are running too many searches"
+                case .stale:
+                    "the live replicas may have missed writes, or lack the version given by"
+                        + " --at-least"
+                case .unreadable: nil
+                }
             }
-        }
         let count = summary.missing.count
         return "\(count) partition\(count == 1 ? "" : "s") not fully searched: "
             + reasons.joined(separator: "; ") + ": "

@@ -40,11 +40,9 @@ struct GrepPrinter {
         document.matches.add(reported: hit.matches)
         switch style.format {
         case .lines: printLines(hit, isExplicit, isFirst: isFirst, &document, to: &bytes)
-        case .counts: printCount(hit.matchingLines, hit.key, to: &bytes)
-        case .matchCounts: printCount(hit.matches, hit.key, to: &bytes)
-        case .keys:
-            linePrinter.print(key: hit.key, to: &bytes)
-            bytes += style.endsKeysWithNUL ? [0] : style.lineEnd
+        case .counts: printCount(hit.matchingLines, hit, to: &bytes)
+        case .matchCounts: printCount(hit.matches, hit, to: &bytes)
+        case .keys: printKeyLine(hit, to: &bytes)
         case .json:
             if isFirst { json.begin(hit, to: &bytes) }
             for line in hit.lines { json.append(line, of: hit.key, to: &bytes) }
@@ -77,7 +75,7 @@ struct GrepPrinter {
     ) {
         let hit = style.hidesBinaryLines ? hit.withoutBinaryLines : hit
         if isFirst, let first = hit.lines.first {
-            printPrelude(hit.key, to: &bytes)
+            printPrelude(hit, to: &bytes)
             document.nextLine = first.number
         }
         for line in hit.lines {
@@ -93,7 +91,7 @@ struct GrepPrinter {
         }
     }
 
-    private mutating func printPrelude(_ key: Key, to bytes: inout [UInt8]) {
+    private mutating func printPrelude(_ hit: DocumentHit, to bytes: inout [UInt8]) {
         if hasPrintedLines {
             if style.heading {
                 bytes += style.lineEnd
@@ -102,9 +100,18 @@ struct GrepPrinter {
             }
         }
         hasPrintedLines = true
-        guard style.heading, style.showsKeys else { return }
-        linePrinter.print(key: key, to: &bytes)
+        if style.heading, style.showsKeys { printKeyLine(hit, to: &bytes) }
+    }
+
+    private func printKeyLine(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+        linePrinter.print(key: hit.key, to: &bytes)
+        printEncodings(hit, to: &bytes)
         bytes += style.endsKeysWithNUL ? [0] : style.lineEnd
+    }
+
+    private func printEncodings(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+        guard style.showsEncodings, !hit.encodings.isEmpty else { return }
+        bytes += " (\(hit.encodings))".utf8
     }
 
     private func printGroupSeparator(to bytes: inout [UInt8]) {
@@ -128,13 +135,14 @@ struct GrepPrinter {
         hasPrintedLines = true
     }
 
-    private func printCount(_ count: Int, _ key: Key, to bytes: inout [UInt8]) {
+    private func printCount(_ count: Int, _ hit: DocumentHit, to bytes: inout [UInt8]) {
         guard count > 0 else { return }
         if style.showsKeys {
-            linePrinter.print(key: key, to: &bytes)
+            linePrinter.print(key: hit.key, to: &bytes)
             bytes += style.endsKeysWithNUL ? [0] : style.matchSeparator
         }
         bytes += String(count).utf8
+        printEncodings(hit, to: &bytes)
         bytes += style.lineEnd
     }
 }

@@ -35,5 +35,8 @@ struct GrepStatistics: Hashable, Sendable {
             \(time) seconds
 
             """.utf8
+        if summary.unreadableValues > 0 {
+            bytes += "\(summary.unreadableValues) unreadable values\n".utf8
+        }
     }
 }

@@ -20,6 +20,7 @@ extension GrepStyle {
             !values.toggle("no-filename")
             && (values.optionalToggle("with-filename") ?? (perMatch || files?.isOneFile != true))
         endsKeysWithNUL = values.toggle("null")
+        showsEncodings = (isTerminal || isPretty) && !endsKeysWithNUL
         endsLinesWithCRLF = values.toggle("crlf")
         maxColumns = values.optionalInteger("max-columns")
         previewsLongLines = values.toggle("max-columns-preview")

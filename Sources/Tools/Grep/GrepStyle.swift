@@ -46,6 +46,10 @@ struct GrepStyle: Hashable, Sendable {
     var skipsBinary = true
     /// Whether a line with a NUL byte (an element of a collection) is replaced by a notice.
     var hidesBinaryLines = false
+    /// Whether a line that is not ordinary text is printed as a `BinaryExcerpt`.
+    var escapesBinaryLines = false
+    /// Whether a heading, a listed key or a count is followed by the encodings of its hit.
+    var showsEncodings = false
     var matchSeparator = Array(":".utf8)
     var contextFieldSeparator = Array("-".utf8)
     /// The separator between non-adjacent groups of lines; nil for none.

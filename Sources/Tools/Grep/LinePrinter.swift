@@ -73,6 +73,13 @@ struct LinePrinter {
         _ text: ArraySlice<UInt8>, _ line: DocumentHit.Line, _ matches: [Range<Int>],
         to bytes: inout [UInt8]
     ) {
+        var (text, matches) = (text, matches)
+        if style.escapesBinaryLines,
+            let excerpt = BinaryExcerpt(
+                withoutLineEnding(text), around: matches.isEmpty ? line.matches : matches)
+        {
+            (text, matches) = (excerpt.text[...], excerpt.matches)
+        }
         let highlights = style.color && !matches.isEmpty
         let trimmed = trimmed(text)
         // Highlighted lines are checked against `--max-columns` before trimming, as in ripgrep.

@@ -2,12 +2,14 @@ import GrepvineDistCore
 import GrepvineJSON
 
 /// Encodes hits in ripgrep's JSON Lines format: `begin`, `match`, `context` and `end` records for
-/// each document, then a `summary`. Additional members give the version of a document and the
-/// completeness of the result. Time and bytes searched per document are unknown and written as 0.
+/// each document, then a `summary`. Additional members give the version and encodings of a
+/// document, and the completeness of the result. Time and bytes searched per document are unknown
+/// and written as 0.
 struct RipgrepJSONEncoder {
     func begin(_ hit: DocumentHit, to bytes: inout [UInt8]) {
         Self.appendRecord("begin", hit.key, to: &bytes) { json in
             if hit.version > .zero { json.member("version", "\(hit.version)") }
+            if !hit.encodings.isEmpty { json.member("encodings", hit.encodings.names) }
         }
     }
 
@@ -52,6 +54,7 @@ struct RipgrepJSONEncoder {
                     json.member("searches", summary.documentsSearched)
                     json.member("searches_with_match", found.documents)
                 }
+                json.member("unreadable_values", summary.unreadableValues)
             }
             json.member("type", "summary")
         }

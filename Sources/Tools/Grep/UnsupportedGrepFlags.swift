@@ -4,13 +4,12 @@ enum UnsupportedGrepFlags {
         let captures = "capture groups are not recorded, so matches cannot be replaced"
         let lines = "matches cannot span lines"
         let linear = "backreferences and look-around cannot be matched in linear time"
-        let compressed = "compressed files are not decompressed"
         let ignoring = "--files always searches hidden and ignored files"
         return [
             "--replace": captures, "-r": captures, "--multiline": lines, "-U": lines,
             "--multiline-dotall": lines, "--null-data": lines, "--pcre2": linear, "-P": linear,
-            "--search-zip": compressed, "-z": compressed, "--hidden": ignoring,
-            "--no-ignore": ignoring, "-u": ignoring, "--unrestricted": ignoring,
+            "--hidden": ignoring, "--no-ignore": ignoring, "-u": ignoring,
+            "--unrestricted": ignoring,
             "--passthru": "use -C with a large number to show non-matching lines",
             "--encoding": "documents are always searched as UTF-8",
             "-E": "documents are always searched as UTF-8",

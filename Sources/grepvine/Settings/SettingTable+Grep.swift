@@ -85,11 +85,21 @@ extension Setting {
                 + " holds, such as '$.user.name' or '$.items[*].price > 10'. If given several"
                 + " times, all must hold, as with && in a path."),
         matching(
-            "text", short: "a", .toggle, "Search binary documents (those with NUL bytes) as text."),
+            "raw", .toggle, "Search only the stored bytes of values, without decoding."),
+        matching("keys", .toggle, "Search key names instead of values, and print the keys."),
+        matching(
+            "unreadable", .toggle,
+            "List the keys whose compressed values cannot be searched in full. Takes no pattern."),
+        matching(
+            "search-zip", short: "z", .toggle,
+            "With --files: decompress gzip, zstd and LZ4 files to at most 1 GiB, and decode"
+                + " contents of up to 16 MiB as in a cluster."),
+        matching(
+            "text", short: "a", .toggle,
+            "Search binary documents as text, and print whole lines without escapes."),
         matching(
             "binary", .toggle,
-            "Keep searching after a NUL byte and report whether there is a match. This is the"
-                + " default, except with --files."),
+            "Keep searching after a NUL byte and report only whether there is a match."),
         matching(
             "max-depth", isRipgrepFlag: true, .integer(0...10_000),
             "With --files: maximum depth of directory traversal."),

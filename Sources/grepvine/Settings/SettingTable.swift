@@ -298,6 +298,9 @@ extension Setting {
             "Retry a write whose outcome is unknown, using the version from its error message. "
                 + "The write applies at most once and never overwrites a newer one."),
         Setting(
+            flag: "decode", .toggle, .output, for: ["get"],
+            "Remove compression and base64, so that the lines are those that grep searches."),
+        Setting(
             flag: "at-least", .text("VERSION"), .general, for: ["get"],
             "Return nothing older than this version (as shown by --json), at any consistency "
                 + "level."),

@@ -283,13 +283,14 @@ enum MessageCorpus {
                 .init(
                     number: 2, offset: 1, text: Array("foo bar foo".utf8), isMatch: true,
                     matches: [0..<3, 3..<3, 8..<11], hasLineFeed: false),
-            ], binaryOffset: 70_000),
+            ], binaryOffset: 70_000, encodings: [.base64, .oversized]),
     ]
 
     static let summary: GrepSummary = {
         var summary = GrepSummary()
         summary.missing = [Partition(number: 0), Partition(number: 1023)]
-        summary.reasons = [.deadline, .overloaded, .stale]
+        summary.reasons = [.deadline, .overloaded, .stale, .unreadable]
+        summary.unreadableValues = 300
         summary.limitReached = true
         summary.cursor = "AbC-_"
         summary.documentsSearched = 12

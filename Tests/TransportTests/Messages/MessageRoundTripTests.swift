@@ -62,6 +62,14 @@ struct MessageRoundTripTests {
         #expect(try bytes.withUnsafeBytes { try Request(decoding: $0) } == .grep(query))
     }
 
+    @Test("a query's target shares a number with its options", arguments: [0, 1, 2, 3] as [UInt8])
+    func target(number: UInt8) throws {
+        var query = MessageCorpus.fullQuery
+        query.target = try #require(GrepQuery.Target(rawValue: number))
+        let bytes = Request.grep(query).encoded()
+        #expect(try bytes.withUnsafeBytes { try Request(decoding: $0) } == .grep(query))
+    }
+
     @Test("one writer can be reused for many messages")
     func reusedWriter() {
         var writer = MsgpackWriter()

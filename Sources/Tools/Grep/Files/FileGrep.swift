@@ -22,6 +22,11 @@ struct FileGrep {
     /// Output is flushed at the next hit once this many nanoseconds have passed since the last
     /// write.
     private static let flushInterval: Int64 = 100_000_000
+    private static let maxDecompressedBytes = 1 << 30
+    /// The first bytes of gzip, zstd, LZ4, xz and bzip2 files.
+    private static let signatures: [[UInt8]] = [
+        [0x1f, 0x8b], [0x28, 0xb5], [0x04, 0x22], [0xfd, 0x37], [0x42, 0x5a, 0x68],
+    ]
 
     init(_ request: GrepCommandOptions, _ console: Console) throws {
         self.request = request
@@ -70,6 +75,7 @@ struct FileGrep {
         if failures > 0, !(hasHits && (request.isQuiet || request.style.omitsHits)) {
             return .failure
         }
+        if !summary.isComplete { return .partial }
         return hasHits ? .success : .negative
     }
 
@@ -87,11 +93,32 @@ struct FileGrep {
             guard passesFilters(entry, modifiedAt, bytes) else { return }
             summary.documentsSearched += 1
             summary.bytesSearched += UInt64(bytes.count)
-            if request.query.output == .lines, bytes.count > Self.streamingThreshold {
-                searchStreaming(entry, bytes)
-            } else if let hit = search(entry, bytes) {
-                print(hit, of: entry)
-            }
+            guard request.query.decodesValues,
+                Self.signatures.contains(where: { bytes.starts(with: $0) }),
+                let file = DecodedValue.decompress(bytes, limit: Self.maxDecompressedBytes)
+            else { return search(entry, text: bytes, encodings: []) }
+            file.text.withUnsafeBytes { search(entry, text: $0, encodings: file.encodings) }
+        }
+    }
+
+    /// Searches what remains of a file after `encodings` were removed. With `-z`, a text that is
+    /// small enough is decoded further, like a value in a cluster.
+    private mutating func search(
+        _ entry: FileWalk.Entry, text: UnsafeRawBufferPointer, encodings: GrepEncodings
+    ) {
+        var encodings = encodings
+        defer { if encodings.isUnreadable { reportUnreadable(entry, encodings) } }
+        if encodings.isUnreadable, request.query.output == .keysWithoutMatch { return }
+        let decodes =
+            request.query.decodesValues && text.count <= DecodedValue.maxBytes
+            && !ValueForms(of: text).isEmpty
+        if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold {
+            searchStreaming(entry, text, encodings)
+        } else if var hit = decodes ? searchDecoding(entry, text) : search(entry, text) {
+            let isSelected = hit.matchingLines > 0 || !hit.encodings.isUnreadable
+            encodings.formUnion(hit.encodings)
+            hit.encodings = encodings
+            if isSelected { print(hit, of: entry) }
         }
     }
 
@@ -105,14 +132,19 @@ struct FileGrep {
 
     /// Searches a large file and prints lines as they are found, so that memory use stays bounded.
     private mutating func searchStreaming(
-        _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
+        _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer, _ encodings: GrepEncodings
     ) {
         var matcher = entry.isExplicit ? explicitFileMatcher : discoveredFileMatcher
         matcher.search(
             bytes.bytes, key: Key(entry.path), version: .zero,
-            onProgress: { FileContentLoader.releasePages(bytes, upTo: $0) },
+            // Decompressed text is not mapped, so its pages could not be read again.
+            onProgress: {
+                if encodings.isEmpty { FileContentLoader.releasePages(bytes, upTo: $0) }
+            },
             onBatch: { partialHit, isLast in
-                print(partialHit, of: entry, isLast: isLast)
+                var hit = partialHit
+                hit.encodings = encodings
+                print(hit, of: entry, isLast: isLast)
                 return !console.output.isClosed
             })
         if entry.isExplicit {
@@ -140,6 +172,26 @@ struct FileGrep {
         return entry.isExplicit
             ? explicitFileMatcher.search(bytes.bytes, key: key, version: .zero)
             : discoveredFileMatcher.search(bytes.bytes, key: key, version: .zero)
+    }
+
+    private mutating func searchDecoding(
+        _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
+    ) -> DocumentHit? {
+        func search(_ matcher: inout LineMatcher) -> DocumentHit? {
+            var hits = HitList()
+            _ = entry.path.withUnsafeBytes {
+                matcher.search(value: bytes, key: $0, version: .zero, after: nil, into: &hits)
+            }
+            return hits.first
+        }
+        return entry.isExplicit ? search(&explicitFileMatcher) : search(&discoveredFileMatcher)
+    }
+
+    private mutating func reportUnreadable(_ entry: FileWalk.Entry, _ encodings: GrepEncodings) {
+        summary.unreadableValues += 1
+        summary.reasons.insert(.unreadable)
+        console.printMessage(
+            "grepvine: incomplete: \(Key(entry.path)) is unreadable (\(encodings))")
     }
 
     private mutating func writeOutput(force: Bool) {

@@ -1,0 +1,93 @@
+import Foundation
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineTools
+@testable import grepvine
+
+@Suite("Encoded and binary values on the command line")
+struct GrepDecodingTests {
+    private static let text = "first\nneedle, needle\n"
+    /// `text` in zlib and in gzip, and the start of an xz stream, each in base64.
+    private static let zlib = "eJxLyywqLuHKS01NyUnVUYDQXABVcwdj"
+    private static let gzip = "H4sIAAAAAAACA0vLLCou4cpLTU3JSdVRgNBcALInj38VAAAA"
+    private static let xz = "/Td6WFoAAATm1rRGAgAhARYAAAB0L+WjAQAFbmVl"
+
+    @Test("grep and get --decode agree on lines, and only people and JSON see the encodings")
+    func decoded() async throws {
+        let node = try SingleNodeFixture()
+        _ = await node.run("set", "user:7", RawArgument(Self.zlib))
+        #expect(await node.run("grep", "-n", "needle").output == "user:7:2:needle, needle\n")
+        #expect(await node.run("get", "--decode", "user:7").output == Self.text)
+        #expect(await node.run("grep", "-l", "needle").output == "user:7\n")
+        let pretty = await node.run("grep", "-lp", "--color=never", "needle")
+        #expect(pretty.output == "user:7 (base64, zlib)\n")
+        let json = await node.run("grep", "--json", "needle")
+        #expect(json.output.contains(#""encodings":["base64","zlib"]"#))
+        #expect(await node.run("grep", "--raw", "needle").code == .negative)
+        #expect(await node.run("grep", "--keys", ":7$").output == "user:7\n")
+    }
+
+    @Test("an unreadable value makes a search incomplete, but not a listing")
+    func unreadable() async throws {
+        let node = try SingleNodeFixture()
+        _ = await node.run("set", "x", RawArgument(Self.xz))
+        let search = await node.run("grep", "--stats", "needle")
+        #expect(search.code == .partial && search.output.hasSuffix("1 unreadable values\n"))
+        #expect(search.errors.contains("--unreadable") && !search.errors.contains("partition"))
+        #expect(await node.run("get", "--decode", "x").code == .partial)
+        for listing in [await node.run("grep", "--unreadable"), await node.run("keys")] {
+            #expect(listing.output == "x\n" && listing.code == .success)
+        }
+    }
+
+    @Test("a decoded element of a collection remains one line")
+    func collection() {
+        var entry = Entry(
+            value: Array("a\t\(Self.zlib)\nb\tplain\n".utf8), contentType: .hash, version: .zero,
+            expiry: nil, mayBeStale: false)
+        let encodings = entry.removeEncodings()
+        #expect(encodings == [.base64, .zlib])
+        #expect(entry.value == Array("a\tfirst\\nneedle, needle\\n\nb\tplain\n".utf8))
+    }
+
+    @Test("a binary line is printed as the text around its match, except with -a")
+    func binary() async throws {
+        let node = try SingleNodeFixture()
+        let (long, shown) = (String(repeating: "é", count: 99), String(repeating: "é", count: 29))
+        let value: [UInt8] = Array("\(long)\0needle\r".utf8) + [0x94]
+        _ = await node.run("set", "k", RawArgument(value))
+        #expect(await node.run("grep", "needle").output == "k:…\(shown)\\x00needle\\x0d\\x94\n")
+        #expect(await node.run("grep", "-ob", "needle").output == "k:199:needle\n")
+        #expect(await node.run("grep", "-aI", "needle").bytes == value + [10])
+    }
+
+    @Test("files are decoded only with -z, which reports an unreadable file")
+    func files() async throws {
+        let file = FileManager.default.temporaryDirectory.appending(path: "grepvine-\(UUID())")
+        defer { try? FileManager.default.removeItem(at: file) }
+        let argv = ["grep", "--files", "-n", "needle", file.path]
+        let gzip = try #require(Data(base64Encoded: Self.gzip))
+        for content in [gzip, Data(Self.zlib.utf8)] {
+            try content.write(to: file)
+            #expect(await ToolRun(argv).code == .negative)
+            #expect(await ToolRun(argv + ["-z"]).output == "2:needle, needle\n")
+        }
+        try Data(base64Encoded: Self.xz)?.write(to: file)
+        let run = await ToolRun(argv + ["-z"])
+        #expect(run.code == .partial && run.errors.contains("unreadable (xz)"))
+    }
+
+    @Test(
+        "flags that do not suit the target are refused",
+        arguments: [
+            ["--raw", "--keys", "x"], ["--keys", "--files", "x"], ["--unreadable", "x"],
+            ["--unreadable", "-c"], ["--keys", "--json-path=$.a", "x"],
+        ])
+    func conflicts(_ argv: [String]) throws {
+        let (values, arguments) = try ToolRun.values("grep", argv)
+        #expect(throws: CommandError.self) {
+            try GrepCommandOptions(values, arguments: arguments, console: ToolRun.console())
+        }
+    }
+}
