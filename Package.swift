@@ -114,7 +114,10 @@ let package = Package(
             "Scan", ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
         library(
             "Reports",
-            ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineJSON", "GrepvineTransport"]),
+            [
+                "GrepvineDistCore", "GrepvineDataTypes", "GrepvineJSON", "GrepvineSearch",
+                "GrepvineTransport",
+            ]),
         library(
             "Tools", below + ["GrepvineReports", "GrepvineClient", "CPOSIX", "CLinux", "CZlib"]),
         library("Replication", below + ["GrepvineScan"], with: inlining),

@@ -103,6 +103,12 @@ struct HTTPCall {
         return id.number
     }
 
+    /// Has a worker thread decode a value. The handler gets `Entry.decodingResponse` or a failure.
+    mutating func decode(_ entry: Entry, _ node: inout Node) {
+        let (time, id) = (node.now.wall, nextRequestID())
+        node.context.effects.append(.decode({ entry.decodingResponse(at: time) }, id))
+    }
+
     /// Returns an ID under which a result of the node reaches the handler.
     mutating func nextRequestID() -> RequestID {
         lastNumber += 1

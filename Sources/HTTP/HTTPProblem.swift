@@ -81,6 +81,7 @@ struct HTTPProblem: Error, Equatable {
         case .rateLimited: 429
         case .conflict, .jobExists: 409
         case .tooLarge: 413
+        case DecodedRead.unreadableCode: 422
         case .notEnabled: 501
         case .notReady, .overloaded, .unavailable, .stale, .notOwner, .clockSkew, .disconnected,
             .cancelled:

@@ -18,6 +18,9 @@ package struct GrepJSONLinesEncoder {
     private var nextLine = 0
     /// The encoded version of that hit; empty without `includesVersions`.
     private var versionMember: [UInt8] = []
+    /// The encodings of that hit, and their member in its records.
+    private var encodings: GrepEncodings = []
+    private var encodingsMember: [UInt8] = []
     private var summary: GrepSummary?
     private var elapsed = Duration.zero
     private var documents = 0
@@ -53,6 +56,7 @@ package struct GrepJSONLinesEncoder {
                 let hit = hits.entries[nextHit]
                 let key = hit.key(in: bytes)
                 if includesVersions { versionMember = Array(#","version":"\#(hit.version)""#.utf8) }
+                if hit.totals.encodings != encodings { setEncodings(hit.totals.encodings) }
                 switch output {
                 case .lines:
                     let lines = hit.lines(in: bytes)
@@ -72,6 +76,11 @@ package struct GrepJSONLinesEncoder {
             }
         }
         if nextHit == hits.count { appendSummary(to: &buffer) }
+    }
+
+    private mutating func setEncodings(_ new: GrepEncodings) {
+        let names = new.names.joined(separator: "\",\"")
+        (encodings, encodingsMember) = (new, Array(#","encodings":["\#(names)"]"#.utf8))
     }
 
     /// Appends the remaining lines of a hit. Returns false if the limit was reached first.
@@ -121,6 +130,7 @@ package struct GrepJSONLinesEncoder {
     private func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
         Self.append(key, as: #","key":""#, orBase64: #","key_bytes":""#, to: &buffer)
         if includesVersions { buffer.append(versionMember) }
+        if !encodings.isEmpty { buffer.append(encodingsMember) }
     }
 
     /// Appends a string member. `name` and `binaryName` run from the comma to the opening quote.
@@ -159,6 +169,7 @@ package struct GrepJSONLinesEncoder {
             json.member("lines", matchingLines)
             json.member("documents_searched", summary.documentsSearched)
             json.member("bytes_searched", summary.bytesSearched)
+            json.member("unreadable_values", summary.unreadableValues)
             json.member("elapsed_ms", elapsed.wholeMilliseconds)
         }
         buffer.append(bytes)

@@ -79,7 +79,8 @@ public final class GrepvineServer: @unchecked Sendable {
     /// been read from disk.
     let coldReadReports: Mailbox<UInt64>
     let coldReadThread: ColdReadThread?
-    let credentialThread: CredentialThread
+    let credentialThread: TaskThread<CredentialTask.Result>
+    let decodeThread: TaskThread<(Response, RequestID)>
     /// Whether the disk thread was given a job (an fsync or a checkpoint) and has not yet reported
     /// its result.
     @exclusivity(unchecked) var isDiskBusy = false
@@ -219,7 +220,11 @@ public final class GrepvineServer: @unchecked Sendable {
             writeAheadLog == nil ? nil : Mailbox<DiskThread.Report>(capacity: 64, wakeup: wakeup)
         diskReports = searchReports
         coldReadReports = Mailbox(capacity: .max, wakeup: wakeup)
-        credentialThread = try CredentialThread(wakeup: wakeup)
+        // The node bounds the number of password hashes itself.
+        credentialThread = try TaskThread(
+            "\(configuration.node.name)-logins", capacity: .max, wakeup: wakeup)
+        decodeThread = try TaskThread(
+            "\(configuration.node.name)-decode", capacity: 16, wakeup: wakeup)
         coldReadThread =
             writeAheadLog == nil ? nil : try ColdReadThread(reports: coldReadReports)
         diskThread = try writeAheadLog.map {
@@ -401,7 +406,10 @@ public final class GrepvineServer: @unchecked Sendable {
         indexReports.drain(into: &built)
         for report in built { node.handle(.indexed(report), at: now) }
         handleColdReadsDone()
-        handleCredentialResults()
+        for result in credentialThread.takeResults() { node.handle(.credentials(result), at: now) }
+        for (response, id) in decodeThread.takeResults() {
+            node.context.effects.append(.reply(response, id))
+        }
         serveHostRequests()
     }
 
@@ -418,6 +426,7 @@ public final class GrepvineServer: @unchecked Sendable {
         prefaultThread.stop()
         coldReadThread?.stop()
         credentialThread.stop()
+        decodeThread.stop()
         for session in sessions.values { session.connection.close() }
         (sessions, inProcessSessions) = ([:], [:])
         listeners.close()

@@ -1,5 +1,7 @@
 import Foundation
 import GrepvineDistCore
+import GrepvineReports
+import GrepvineTransport
 import Testing
 
 @testable import GrepvineTools
@@ -46,7 +48,7 @@ struct GrepDecodingTests {
         var entry = Entry(
             value: Array("a\t\(Self.zlib)\nb\tplain\n".utf8), contentType: .hash, version: .zero,
             expiry: nil, mayBeStale: false)
-        let encodings = entry.removeEncodings()
+        let encodings = entry.removeEncodings(at: SystemClock.wall())
         #expect(encodings == [.base64, .zlib])
         #expect(entry.value == Array("a\tfirst\\nneedle, needle\\n\nb\tplain\n".utf8))
     }

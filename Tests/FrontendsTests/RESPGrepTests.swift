@@ -25,7 +25,7 @@ struct RESPGrepTests {
             + "$13\r\nlimit_reached\r\n:0\r\n$6\r\ncursor\r\n\(null)\r\n"
             + "$9\r\ndocuments\r\n:\(documents)\r\n"
             + "$5\r\nlines\r\n:\(lines)\r\n$10\r\nelapsed_ms\r\n:0\r\n"
-            + "$7\r\nreasons\r\n*0\r\n"
+            + "$7\r\nreasons\r\n*0\r\n$17\r\nunreadable_values\r\n:0\r\n$9\r\nencodings\r\n*0\r\n"
     }
 
     @Test("GREP returns key, line number and text per hit, then a summary, in RESP2 and RESP3")
@@ -33,12 +33,12 @@ struct RESPGrepTests {
         let client = Self.client()
         let hits =
             "*2\r\n" + Self.line("a/1", 1, "one needle") + Self.line("b/1", 3, "needle")
-        #expect(client.call("GREP", "needle") == "*2\r\n\(hits)*18\r\n" + Self.fields(2, 2))
+        #expect(client.call("GREP", "needle") == "*2\r\n\(hits)*22\r\n" + Self.fields(2, 2))
         _ = client.call("HELLO", "3")
         let three = Self.fields(2, 2, null: "_").replacing(":1", with: "#t", maxReplacements: 1)
             .replacing("_passed\r\n:0", with: "_passed\r\n#f")
             .replacing("_reached\r\n:0", with: "_reached\r\n#f")
-        #expect(client.call("grep", "needle") == "*2\r\n\(hits)%9\r\n" + three)
+        #expect(client.call("grep", "needle") == "*2\r\n\(hits)%11\r\n" + three)
     }
 
     @Test(
@@ -79,7 +79,7 @@ struct RESPGrepTests {
         #expect(head.hasPrefix("*2\r\n*"), "\(reply)")
         // Skip the array headers of the reply and of the hits.
         let items = head.dropFirst(3).drop { $0 != "\r\n" }.dropFirst()
-        #expect(items == hits + "*18\r\n", "\(reply)")
+        #expect(items == hits + "*22\r\n", "\(reply)")
     }
 
     @Test("multiple JSON path filters must all match, over RESP and HTTP")
@@ -171,7 +171,7 @@ struct RESPGrepTests {
         }
         let unsplit = Self.replies(to: [bytes[...]])
         #expect(unsplit.hasPrefix("+PONG\r\n*2\r\n*2\r\n"))
-        #expect(unsplit.contains("*18\r\n"))
+        #expect(unsplit.contains("*22\r\n"))
         #expect(unsplit.hasSuffix("+PONG\r\n"))
         for split in bytes.indices {
             #expect(Self.replies(to: [bytes[..<split], bytes[split...]]) == unsplit)

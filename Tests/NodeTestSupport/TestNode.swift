@@ -81,6 +81,7 @@ final class TestNode {
         switch effect {
         case .search(let task): searches.submit(task, now: now.instant)
         case .credentials(let task): node.handle(.credentials(task.run()), at: now)
+        case .decode(let task, let id): node.context.effects.append(.reply(task(), id))
         case .match(let command): matcher.submit(command)
         case .searchNext(let id): searches.requestBatch(id)
         case .searchCancel(let id):

@@ -30,7 +30,7 @@ enum ImportGraph {
             "GrepvineTransport", "Synchronization", "FoundationEssentials", "Foundation",
         ]),
         "Scan": core.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
-        "Reports": json.union(["GrepvineDataTypes", "GrepvineTransport"]),
+        "Reports": json.union(["GrepvineDataTypes", "GrepvineSearch", "GrepvineTransport"]),
         "Replication": lowerLayers.union(["GrepvineScan"]),
         "Queries": replication,
         "Services": replication,

@@ -46,11 +46,17 @@ class DocumentView {
   async load() {
     try {
       const head = await value.readBytes(this.key, 0, this.signal);
+      const { canDecode, encodings, problem } =
+        this.query.target === "raw" ? {} : await value.readEncodings(this.key, this.signal);
+      /** Whether the view shows the decoded text instead of the stored bytes. */
+      this.decodes = Boolean(canDecode && (encodings || head.collection));
       this.showFacts(head);
+      if (encodings) this.showEncodings(encodings);
       this.showOwners();
       if (head.size === 0) fill(this.body, emptyState("Empty value", "The value has no bytes."));
-      else if (head.bytes?.includes(0)) await this.showBytes(head);
+      else if (!this.decodes && head.bytes?.includes(0)) await this.showBytes(head);
       else await this.showLines(head);
+      if (problem) this.body.prepend(notice("warning", "Not decoded in full.", sentence(problem)));
       const target = this.body.querySelector(".target mark") ?? this.body.querySelector(".target");
       const isBelow = target?.getBoundingClientRect().top > 0.9 * innerHeight;
       if (isBelow) target.scrollIntoView({ block: "center" });
@@ -68,6 +74,12 @@ class DocumentView {
       fact("Expires", ttl === null ? "never" : `in ${duration(ttl)}`),
       fact("Version", h("code", version), mayBeStale && [" ", badge("warning", "May be stale")]));
     fill(this.actions, h("button", { type: "button", onclick: () => this.download() }, "Download"));
+  }
+
+  showEncodings(encodings) {
+    const href = addressOf({ ...this.query, target: "raw" }, this.key.parameters);
+    this.facts.append(fact("Encodings", encodings));
+    this.actions.prepend(h("a.button", { href }, "Stored bytes"));
   }
 
   async showOwners() {
@@ -125,9 +137,10 @@ class DocumentView {
   }
 
   async showLines({ collection }) {
-    const { key, query, signal, target } = this;
-    const read = (first) => collection
-      ? value.readElements(key, first, query, signal) : value.readLines(key, first, signal);
+    const { key, query, signal, target, decodes } = this;
+    const read = (first) => collection && !decodes
+      ? value.readElements(key, first, query, signal)
+      : value.readLines(key, first, decodes, signal);
     let first = Math.max(1, this.from ?? (target.line ?? 0) - leadingLines);
     let page = await read(first);
     // Long lines can fill the page before it reaches the match.
@@ -151,15 +164,16 @@ class DocumentView {
 
   /** Adds the matches of the query to the lines. Returns a notice if the search fails. */
   async markMatches(lines, first, last) {
-    if (!this.query.q || !lines.length) return null;
+    if (!this.query.q || !lines.length || !["", "raw"].includes(this.query.target)) return null;
     // The grep also returns all matches before this page, and those can be millions.
     const deadline = AbortSignal.timeout(maxMarkingTime);
     try {
       const limited = AbortSignal.any([this.signal, deadline]);
       for await (const match of value.readMatches(this.key, this.query, first, last, limited)) {
         const line = lines.find(({ number }) => number === match.number);
-        // The value may have changed between the two requests.
-        if (line?.isPartial || (line && equal(line.bytes, match.bytes))) {
+        // The value may have changed between the two requests. A hit may lack JSON escapes.
+        const isUnescaped = match.encodings?.includes("json-escapes");
+        if (line && (line.isPartial || isUnescaped || equal(line.bytes, match.bytes))) {
           Object.assign(line, match, { isPartial: false });
         }
       }

@@ -2,6 +2,11 @@
 import { queryString } from "./api.js";
 
 export const contextChoices = [0, 1, 2, 5];
+/** What a search can cover, by the name of the grep option. */
+export const targets = [
+  ["", "Values"], ["raw", "Stored bytes"], ["keynames", "Key names"],
+  ["unreadable", "Unreadable values"],
+];
 const flags = ["literal", "case", "word", "quorum", "follow"];
 
 export function readQuery(parameters) {
@@ -9,6 +14,7 @@ export function readQuery(parameters) {
   return {
     q: parameters.get("q") ?? "",
     prefix: parameters.get("prefix") ?? "",
+    target: targets.find(([name]) => name === parameters.get("target"))?.[0] ?? "",
     context: contextChoices.includes(context) ? context : 1,
     ...Object.fromEntries(flags.map((name) => [name, parameters.get(name) === "true"])),
   };
@@ -22,6 +28,11 @@ export const consistencyOf = (query) => (query.quorum || query.follow ? "quorum"
 
 /** Returns the API path of a grep. An empty pattern matches every line. */
 export const grepPath = (query, further) =>
+  query.target === "unreadable"
+    ? `grep${queryString({ unreadable: true, prefix: query.prefix, ...further })}&pattern=`
+    : searchPath(query, further);
+
+const searchPath = (query, further) =>
   "grep" + queryString({
     pattern: query.q || "^",
     fixed: query.literal && query.q !== "",
@@ -29,5 +40,7 @@ export const grepPath = (query, further) =>
     ignorecase: !query.case,
     prefix: query.prefix,
     context: query.context || null,
+    raw: query.target === "raw",
+    keynames: query.target === "keynames",
     ...further,
   });

@@ -17,8 +17,8 @@ const reasons = {
 };
 
 /** Reduces a record of the type match or context to the part that a card shows. */
-export const hitOf = ({ type, line, offset, text, bytes, matches }) => ({
-  type, line, offset: offset + (matches[0]?.[0] ?? 0),
+export const hitOf = ({ type, line, offset, text, bytes, matches, encodings }) => ({
+  type, line, encodings, offset: offset + (matches[0]?.[0] ?? 0),
   excerpt: new Excerpt(bytesOf(text, bytes), matches, maxLineBytes),
 });
 
@@ -35,7 +35,7 @@ function lineRow(hit, key, query) {
 }
 
 /** Returns the card for the lines of one document, with a note in its heading. */
-export function documentCard(key, hits, query, note) {
+export function documentCard(key, hits, query, note, encodings = hits[0]?.encodings) {
   const rows = hits.map((hit, index) => {
     const row = lineRow(hit, key, query);
     const isApart = index > 0 && hit.line > hits[index - 1].line + 1;
@@ -44,17 +44,27 @@ export function documentCard(key, hits, query, note) {
   });
   const title = h("a.key", { href: addressOf(query, key.parameters) }, key.label());
   return h("article.card.hit",
-    h("header", h("h2", title), h("span.note", note)), h(".lines", rows));
+    h("header", h("h2", title), h("span.note", encodings?.join(", "),
+      encodings && note && " · ", note)),
+    h(".lines", rows));
 }
 
 function incompleteNotice({ missing, reasons: names }) {
-  const causes = names.map((name) => reasons[name] ?? name).join(", and ");
-  return notice("warning", "Matches may be missing.",
+  const causes = names.filter((name) => name !== "unreadable")
+    .map((name) => reasons[name] ?? name).join(", and ");
+  return (causes !== "" || missing.length > 0) && notice("warning", "Matches may be missing.",
     `${number(missing.length)} of the 1,024 partitions were not searched in full: ${causes}.`);
 }
 
+const unreadableNotice = ({ unreadable_values: values }, query) =>
+  values > 0 && notice("warning", "Matches may be missing.", [
+    `${count(values, "value")} could not be decoded. `,
+    h("a", { href: addressOf({ ...query, target: "unreadable", follow: false }) }, "List the keys"),
+  ]);
+
 function summaryLine(summary, query, isLaterPage) {
-  const found = `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
+  const found = query.target === "unreadable" ? count(summary.documents, "unreadable value")
+    : `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
   const extent = summary.cursor ? " on this page, and more on the next"
     : isLaterPage ? " on this last page" : "";
   return [
@@ -79,22 +89,24 @@ export async function search(query, cursor, signal) {
       continue;
     }
     if (documents.at(-1)?.key.id !== Key.idOf(record)) {
-      documents.push({ key: new Key(record), hits: [] });
+      documents.push({ key: new Key(record), hits: [], encodings: record.encodings });
     }
-    documents.at(-1).hits.push(hitOf(record));
+    if (record.type !== "document") documents.at(-1).hits.push(hitOf(record));
   }
   if (!summary) throw disconnected("the response ended before the search did");
-  const cards = documents.map(({ key, hits }) => {
+  const cards = documents.map(({ key, hits, encodings }) => {
     const lines = hits.filter((hit) => hit.type === "match").length;
-    return documentCard(key, hits, query, count(lines, "line"));
+    return documentCard(key, hits, query, lines > 0 && count(lines, "line"), encodings);
   });
   const place = ["No document", query.prefix && [" below ", h("code", query.prefix)]];
+  const condition = query.target === "unreadable" ? " is unreadable." : " matches the pattern.";
   const isEmpty = summary.complete && !cards.length && !cursor && !query.follow;
   return {
     summary: summaryLine(summary, query, Boolean(cursor)),
     content: [
       !summary.complete && incompleteNotice(summary),
-      isEmpty && emptyState("No matches", place, " matches the pattern.", scopeHint()),
+      unreadableNotice(summary, query),
+      isEmpty && emptyState("No matches", place, condition, scopeHint()),
       cards,
     ],
     next: summary.cursor,

@@ -1,6 +1,6 @@
 // The search box and its options.
 import { h, svg } from "./dom.js";
-import { contextChoices } from "./query.js";
+import { contextChoices, targets } from "./query.js";
 
 const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
 
@@ -32,6 +32,7 @@ export function searchForm(query) {
     h(".options",
       h("label.field.prefix", "Prefix",
         h("input", { ...plain, name: "prefix", value: query.prefix, placeholder: "all keys" })),
+      select("target", "In", query.target, targets),
       select("context", "Context", query.context, lines),
       select("quorum", "Consistency", query.quorum, [[false, "ONE"], [true, "QUORUM"]]),
       h("span.field.implied", "Consistency", h("span", "QUORUM")),
@@ -44,11 +45,12 @@ export function queryOf({ elements }) {
   return {
     q: elements.q.value,
     prefix: elements.prefix.value,
+    target: elements.target.value,
     context: Number(elements.context.value),
     literal: !elements.regex.checked,
     case: elements.case.checked,
     word: elements.word.checked,
     quorum: elements.quorum.value === "true",
-    follow: elements.follow.checked,
+    follow: elements.follow.checked && elements.target.value !== "unreadable",
   };
 }

@@ -85,7 +85,8 @@ class SearchView {
       if (!signal.aborted) fill(this.summary, badge("neutral", "Searching"));
     }, 400);
     try {
-      const page = await (this.query.q ? search : browse)(this.query, this.cursor, signal);
+      const isSearch = this.query.q || this.query.target === "unreadable";
+      const page = await (isSearch ? search : browse)(this.query, this.cursor, signal);
       if (!signal.aborted) this.showPage(page);
     } catch (error) {
       if (!signal.aborted) this.showError(error);

@@ -15,6 +15,24 @@ export const bytesOf = (text, base64) =>
 
 export const decode = (bytes) => decoder.decode(bytes);
 
+/** Returns the length of the UTF-8 character that begins with a byte. */
+const characterLength = (byte) => Math.max(1, Math.clz32(~(byte << 24)));
+
+/** Like `decode`, but shows the bytes that are not UTF-8 as `\xNN`. */
+function readable(bytes) {
+  const whole = decode(bytes);
+  if (!whole.includes("\ufffd")) return whole;
+  let text = "";
+  for (let at = 0; at < bytes.length;) {
+    const length = characterLength(bytes[at]);
+    const character = decode(bytes.subarray(at, at + length));
+    const isValid = !character.includes("\ufffd");
+    text += isValid ? character : `\\x${bytes[at].toString(16)}`;
+    at += isValid ? length : 1;
+  }
+  return text;
+}
+
 /** Leaves out the middle of a long key or prefix. */
 export const shorten = (name) => name.length <= maxNameLength ? name
   : `${name.slice(0, maxNameLength / 2)}…${name.slice(-maxNameLength / 2)}`;
@@ -44,8 +62,10 @@ export class Key {
 /** Moves an offset back to the start of a UTF-8 character. */
 function boundary(bytes, offset) {
   const lowest = Math.max(0, offset - 3);
-  while (offset > lowest && (bytes[offset] & 0xc0) === 0x80) offset -= 1;
-  return offset;
+  let start = offset;
+  while (start > lowest && (bytes[start] & 0xc0) === 0x80) start -= 1;
+  // In binary data, such a byte may belong to no character.
+  return start + characterLength(bytes[start]) > offset ? start : offset;
 }
 
 /**
@@ -67,13 +87,13 @@ export class Excerpt {
       const to = Math.min(end, boundary(bytes, match[1]));
       if (from >= end || this.parts.length === 2 * maxMarks) break;
       if (from >= to) continue;
-      const text = decode(bytes.subarray(from, to));
+      const text = readable(bytes.subarray(from, to));
       // Adjacent matches share a mark.
       if (from === position && this.parts.length) this.parts.push(this.parts.pop() + text);
-      else this.parts.push(decode(bytes.subarray(position, from)), text);
+      else this.parts.push(readable(bytes.subarray(position, from)), text);
       position = to;
     }
-    this.parts.push(decode(bytes.subarray(position, end)));
+    this.parts.push(readable(bytes.subarray(position, end)));
     [this.before, this.after] = [start, length - end];
   }
 

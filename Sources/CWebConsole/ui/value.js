@@ -45,12 +45,24 @@ export async function readBytes(key, offset, signal) {
   };
 }
 
+/** Returns whether a value `canDecode`, its `encodings`, and the `problem` if it is unreadable. */
+export async function readEncodings(key, signal) {
+  const response = await requestValue(key, { decode: true }, {
+    signal, headers: { range: "bytes=0-0" }, accept: [409, 416, 422],
+  });
+  if ([409, 422].includes(response.status)) return { problem: (await errorOf(response)).message };
+  const encodings = response.headers.get("grepvine-encodings");
+  const problem = response.headers.has("grepvine-unreadable") && "only a part could be decoded";
+  return { canDecode: true, encodings, problem };
+}
+
 /**
  * Returns a page of `lines` from the number `first` on, and the `total` number. The page ends early
  * after 1 MiB, and its last line is then marked `isPartial`.
  */
-export async function readLines(key, first, signal) {
-  const response = await requestValue(key, { lines: `${first}-${first + linesPerPage - 1}` }, {
+export async function readLines(key, first, decode, signal) {
+  const range = `${first}-${first + linesPerPage - 1}`;
+  const response = await requestValue(key, { lines: range, decode }, {
     signal, headers: { range: `bytes=0-${maxTextBytes - 1}` }, accept: [416],
   });
   const bytes = await bytesIn(response);
@@ -69,21 +81,23 @@ export async function readLines(key, first, signal) {
 
 /** Yields the lines of one key that match a query and have a number from `first` to `last`. */
 export async function* readMatches(key, query, first, last, signal) {
+  const target = query.target === "raw" ? "raw" : "";
   // The key precedes all other keys of which it is a prefix.
-  const path = grepPath({ ...query, prefix: key.bytes, context: 0 },
+  const path = grepPath({ ...query, target, prefix: key.bytes, context: 0 },
     { limit: last, consistency: consistencyOf(query) });
   for await (const hit of records(path, signal)) {
-    if (hit.type === "summary" && !hit.complete) {
+    if (hit.type === "summary" && hit.reasons.some((name) => name !== "unreadable")) {
       throw new ApiError(0, "incomplete", `the search is incomplete: ${hit.reasons.join(", ")}`);
     }
     if (Key.idOf(hit) !== key.id || hit.line > last) return;
     if (hit.line < first) continue;
-    yield { number: hit.line, bytes: bytesOf(hit.text, hit.bytes), matches: hit.matches };
+    const { line: number, matches, encodings } = hit;
+    yield { number, bytes: bytesOf(hit.text, hit.bytes), matches, encodings };
     if (hit.line === last) return;
   }
 }
 
-/** Returns a page of a collection's elements. Over HTTP, only a grep can read them. */
+/** Returns a page of a collection's elements from a grep, which has no limit on their number. */
 export async function readElements(key, first, query, signal) {
   const lines = [];
   let size = 0;

@@ -26,7 +26,8 @@ extension PrometheusRenderer {
             "grep_incomplete_total",
             "Grep queries coordinated by this node that gave partial results, by each reason that "
                 + "applied: unreachable (no replica), deadline (timeout), bytes (size limit), "
-                + "overloaded (replicas busy), stale (replicas lack writes).",
+                + "overloaded (replicas busy), stale (replicas lack writes), "
+                + "unreadable (values that cannot be decoded).",
             by: "reason",
             GrepSummary.IncompleteReason.allCases.map {
                 ($0.name, metrics.incomplete[Int($0.rawValue)])

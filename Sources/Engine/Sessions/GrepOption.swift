@@ -64,6 +64,9 @@ package struct GrepOption: Sendable {
         GrepOption("invert", .flag { $0.options.inverted = true }),
         GrepOption("count", .flag { $0.output = .lineCounts }),
         GrepOption("files", .flag { $0.output = .keys }),
+        GrepOption("raw", .flag { $0.target = .rawValues }),
+        GrepOption("keynames", .flag { $0.target = .keys }),
+        GrepOption("unreadable", .flag { ($0.target, $0.output) = (.unreadableValues, .keys) }),
         GrepOption("before", .number(0...maxContextLines) { $0.query.contextBefore = $1 }),
         GrepOption("after", .number(0...maxContextLines) { $0.query.contextAfter = $1 }),
         GrepOption(

@@ -18,7 +18,12 @@ package struct GrepRequestBuilder {
         switch option.kind {
         case .flag(let set):
             guard try Self.parseFlag(option.name, value) else { return }
+            let target = query.target
             set(&query)
+            guard target == .values || target == query.target else {
+                throw GrepOptionError(
+                    "raw values, key names and unreadable values are mutually exclusive")
+            }
         case .number(let range, let set):
             guard let number = Int(String(decoding: value ?? [], as: UTF8.self)) else {
                 throw GrepOptionError("\(option.name) must be an integer")
@@ -59,10 +64,15 @@ package struct GrepRequestBuilder {
     /// Returns the request after checking that it has no mutually exclusive options. The prefix
     /// of a request with `db` becomes a prefix of stored keys.
     package func validated() throws(GrepOptionError) -> GrepRequestBuilder {
-        for (one, other) in [("count", "files"), ("context", "before"), ("context", "after")]
+        let exclusive = [
+            ("count", "files"), ("count", "unreadable"), ("context", "before"),
+            ("context", "after"),
+        ]
+        for (one, other) in exclusive
         where seenOptions.contains(one) && seenOptions.contains(other) {
             throw GrepOptionError("\(one) and \(other) are mutually exclusive")
         }
+        if let problem = query.targetProblem { throw GrepOptionError(problem) }
         var request = self
         request.query.keyPrefix = try stored(query.keyPrefix)
         return request

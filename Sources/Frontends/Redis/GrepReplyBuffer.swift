@@ -92,9 +92,10 @@ final class GrepReplyBuffer {
 
     var matchingLines: Int { hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines } }
 
-    /// The reply repeats the key for every line.
+    /// The reply repeats the key for every line, and for the encodings.
     private static func size(of hit: HitList.Entry) -> Int {
-        (hit.keyLength + overhead) * (hit.lineCount + 1) + hit.textLength
+        let copies = hit.lineCount + (hit.totals.encodings.isEmpty ? 1 : 2)
+        return (hit.keyLength + overhead) * copies + hit.textLength
     }
 
     /// Bytes added to the size of each line, apart from the key.

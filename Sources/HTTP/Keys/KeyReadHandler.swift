@@ -9,11 +9,14 @@ struct KeyReadHandler: HTTPHandler {
     private let request: KeyRequest
     private var lines: LineRange?
     private var level = Consistency.quorum
+    /// The state of a read with `decode`.
+    private var decoding: DecodedRead?
 
     static let linesHeader = "grepvine-lines"
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
         request = try KeyRequest(call)
+        if try call.flag("decode") == true { decoding = DecodedRead(request.key) }
         guard let text = call.text("lines") else { return }
         guard let range = LineRange(text) else {
             throw .badRequest("lines must be a range such as 10-20, 10- or 10; the first line is 1")
@@ -36,11 +39,29 @@ struct KeyReadHandler: HTTPHandler {
         call.submit(.get(key, level, atLeast: request.session.version(of: key)), &node)
     }
 
-    func deliver(
+    mutating func deliver(
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
-        guard case .entry(let entry) = response else { throw HTTPProblem(unexpected: response) }
+        let step: DecodedRead.Step?
+        do throws(Failure) { step = try decoding?.receive(response) } catch {
+            throw HTTPProblem(error)
+        }
+        switch step {
+        case nil:
+            guard case .entry(let entry) = response else { throw HTTPProblem(unexpected: response) }
+            try respond(with: entry, &call, &node, &output)
+        case .send(let next):
+            try call.reserve(response.valueBytes, &node)
+            call.submit(next, &node)
+        case .decode(let entry): call.decode(entry, &node)
+        case .finish(let entry): try respond(with: entry, &call, &node, &output)
+        }
+    }
+
+    private func respond(
+        with entry: Entry?, _ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer
+    ) throws(HTTPProblem) {
         // A cache may keep the response, but must validate it before each use.
         var headers = [HTTPHeader("cache-control", "private, no-cache")]
         let isWeakRead = (level == .one || level == .localQuorum) && request.owners(node).count > 1
@@ -48,10 +69,10 @@ struct KeyReadHandler: HTTPHandler {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
         guard let entry else { throw request.notFound(headers + request.finish(.miss, &node)) }
-        guard !entry.contentType.isCollection else {
+        guard !entry.contentType.isCollection || decoding != nil else {
             throw HTTPProblem(
                 409, "wrong-type",
-                "the key holds a \(entry.contentType.redisName); read it over the Redis protocol")
+                "the key holds a \(entry.contentType.redisName); use decode or the Redis protocol")
         }
         headers.append(.entityTag(entry.version))
         if let expiry = entry.expiry { headers.append(.timeToLive(expiry - node.now.wall)) }
@@ -73,6 +94,12 @@ struct KeyReadHandler: HTTPHandler {
         _ entry: Entry, _ headers: [HTTPHeader], _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
         var (headers, body, type) = (headers, entry.value[...], entry.contentType)
+        if type.isCollection { type = .bytes }
+        if let encodings = decoding?.encodings, !encodings.isEmpty {
+            type = .bytes
+            headers.append(HTTPHeader("grepvine-encodings", encodings.description))
+            if encodings.isUnreadable { headers.append(HTTPHeader("grepvine-unreadable", "true")) }
+        }
         if let (total, found) = lines?.locate(in: entry.value) {
             let numbers = found.map { "\($0.numbers.lowerBound)-\($0.numbers.upperBound)" } ?? "*"
             headers.append(HTTPHeader(Self.linesHeader, "\(numbers)/\(total)"))

@@ -59,6 +59,13 @@ struct HTTPMCPHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) {
+        var response = response
+        // A read keeps the pages of a collection until it has the last one.
+        if case .atomic = response, tool?.tool.isReadOnly == true {
+            do throws(HTTPProblem) { try call.reserve(response.valueBytes, &node) } catch {
+                response = .failure(Failure(.overloaded, error.detail))
+            }
+        }
         proceed(tool?.receive(response, at: node.now.instant), &call, &node, &output)
     }
 
@@ -67,6 +74,7 @@ struct HTTPMCPHandler: HTTPHandler {
     ) {
         switch step {
         case nil: break
+        case .decode(let entry): call.decode(entry, &node)
         case .send(let request):
             do {
                 call.submit(try Self.authorized(request, &call, &node), &node)

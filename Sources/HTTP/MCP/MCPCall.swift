@@ -7,6 +7,8 @@ import GrepvineReplication
 package struct MCPCall: Sendable {
     package enum Step: Sendable {
         case send(Request)
+        /// The driver passes back `Entry.decodingResponse`.
+        case decode(Entry)
         case reply(MCPReply)
     }
 
@@ -78,6 +80,7 @@ package struct MCPCall: Sendable {
             default: awaitsBatch = false
             }
             return .send(request)
+        case .decode(let entry): return .decode(entry)
         case .finish(let result):
             outcome = result.isPartial ? .partial : .ok
             return .reply(reply(result.text, structured: result.structured))

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineJSON
+import GrepvineReports
 
 /// The result of a tool, as text and as a JSON object. Clients show a model one or the other, so
 /// each has all of the information.
@@ -38,6 +39,8 @@ struct MCPCoverage {
     var hasMore = false
     var cursor: String?
 
+    static let unreadable = GrepSummary.IncompleteReason.unreadable.name
+
     static let schema: [String: OpenAPISchema] = [
         "complete": .boolean.described("False if there is more, or if data is missing."),
         "missing": .integer.described(
@@ -51,7 +54,7 @@ struct MCPCoverage {
 
     fileprivate var lines: [String] {
         var lines = ["complete: \(isComplete), missing: \(missing), cursor: \(cursor ?? "null")"]
-        if !reasons.isEmpty {
+        if reasons.contains(where: { $0 != Self.unreadable }) {
             lines.append(
                 "Data of \(missing) of \(Partition.count) partitions may be missing"
                     + " (\(reasons.joined(separator: ", "))). Do not conclude that it does not"
@@ -86,13 +89,17 @@ extension OpenAPISchema {
     }
 }
 
-/// A part of a line or a value that is short enough for a result. Invalid UTF-8 is replaced.
+/// A part of a line or a value that is short enough for a result. Binary data is escaped.
 struct MCPExcerpt {
     /// The text, with an ellipsis at each end where bytes are left out.
     let text: String
     let isTruncated: Bool
 
     static let maxBytes = 500
+
+    init(of line: GrepHit.Line) {
+        self.init(line.bytes, around: line.matches.first?.lowerBound ?? 0)
+    }
 
     /// - Parameter focus: The offset of a byte that the excerpt must include.
     init(_ bytes: [UInt8], around focus: Int = 0) {
@@ -101,7 +108,7 @@ struct MCPExcerpt {
         let end = bytes.characterStart(at: first + Self.maxBytes)
         isTruncated = start > 0 || end < bytes.count
         text =
-            (start > 0 ? "…" : "") + String(decoding: bytes[start..<end], as: UTF8.self)
+            (start > 0 ? "…" : "") + BinaryExcerpt.escaping(bytes[start..<end])
             + (end < bytes.count ? "…" : "")
     }
 }

@@ -48,6 +48,7 @@ protocol MCPToolRun: Sendable {
 
 enum MCPToolStep {
     case send(Request)
+    case decode(Entry)
     case finish(MCPResult)
 }
 

@@ -29,6 +29,7 @@ extension HTTPRoute {
             .query(
                 "lines", .string(matching: "^0*[1-9][0-9]*(-(0*[1-9][0-9]*)?)?$"),
                 "A range of lines, such as 10-20, 10- or 10. The first line is 1."),
+            .query("decode", .flag, "Returns the decoded text of a string or a collection."),
             .header("Range", .string, "One range of bytes. Any other value is ignored."),
             .header("If-Range", .string, "Ignores Range unless the value has this entity tag."),
         ],
@@ -42,9 +43,10 @@ extension HTTPRoute {
             OpenAPIResponse(
                 304, "If-None-Match lists the version.", headers: KeySchemas.readHeaders),
             .problem(404, "The key does not exist.", headers: KeySchemas.staleHeader),
-            .problem(409, "The key holds a collection."),
+            .problem(409, "The key holds a collection, and decode is off or lost to writes."),
             .problem(412, "If-Match does not list the version.", headers: KeySchemas.readHeaders),
             .problem(416, "The range selects nothing.", headers: KeySchemas.readHeaders),
+            .problem(422, "The value cannot be decoded."),
         ], handler: { (call) throws(HTTPProblem) in try KeyReadHandler(call) })
 
     private static let putKey = HTTPRoute(
@@ -139,6 +141,8 @@ private enum KeySchemas {
     static let readHeaders = [
         "Grepvine-Replicas-Missing": missing,
         "Grepvine-Lines": "The numbers of the returned lines and the number of all, as 10-20/345.",
+        "Grepvine-Encodings": "With decode, the encodings of the value, separated by commas.",
+        "Grepvine-Unreadable": "With decode, present if a part of the value was not decoded.",
         "Content-Range": "The offsets of the returned bytes and the number of all.",
     ].merging(valueHeaders) { first, _ in first }.merging(staleHeader) { first, _ in first }
 

@@ -102,6 +102,8 @@ package enum NodeEffect {
     indirect case chaos(ChaosRequest, RequestID)
     /// Hashes passwords, off the node's thread.
     indirect case credentials(CredentialTask)
+    /// Decodes a value for a read, off the node's thread, and replies with the result.
+    indirect case decode(@Sendable () -> Response, RequestID)
     /// Has every client connection revalidate its caller, because users or tokens have changed.
     case accessChanged
     /// Stops the node immediately with the given reason.

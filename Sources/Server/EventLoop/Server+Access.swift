@@ -5,12 +5,6 @@ import GrepvineTransport
 
 /// The event loop's part in authentication.
 extension Server {
-    func handleCredentialResults() {
-        var results: [CredentialTask.Result] = []
-        credentialThread.results.drain(into: &results)
-        for result in results { node.handle(.credentials(result), at: now) }
-    }
-
     /// Applies changed users and tokens to the open connections. Those that have lost their
     /// credentials are closed at once, without their outstanding replies (rule U2). A stream of
     /// changes gets its error record first, unless its reader is behind.

@@ -110,7 +110,10 @@ extension Server {
         case .resolve(let name): resolveSeed(name)
         case .diagnoseSeeds(let seeds): checkSeeds(seeds)
         case .chaos(let request, let id): reply(perform(request), id)
-        case .credentials(let task): credentialThread.post(task, name: configuration.node.name)
+        case .credentials(let task): _ = credentialThread.post { task.run() }
+        case .decode(let task, let id):
+            if decodeThread.post({ (task(), id) }) { return }
+            reply(.failure(Failure(.overloaded, "too many values are waiting to be decoded")), id)
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
         case .shutDown:

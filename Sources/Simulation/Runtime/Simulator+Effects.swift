@@ -116,7 +116,7 @@ extension Simulator {
         case .persist(let state):
             if machine.hasDisk { machine.persistedState = state }
             observe(state, of: machine, process)
-        case .resolve, .diagnoseSeeds, .chaos, .credentials, .accessChanged: break
+        case .resolve, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break
         case .shutDown: requestStop(of: machine, process, haltReason: nil)
         case .halt(let reason): requestStop(of: machine, process, haltReason: reason)
         case .log(let event):

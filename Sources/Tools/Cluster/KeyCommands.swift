@@ -2,7 +2,9 @@ import GrepvineClient
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineJSON
+import GrepvineReports
 import GrepvineSearch
+import GrepvineTransport
 
 /// The commands that read or write a single key.
 extension Command {
@@ -21,7 +23,7 @@ extension Command {
         }
         guard var entry else { return invocation.reportNotFound() }
         let encodings: GrepEncodings =
-            invocation.values.toggle("decode") ? entry.removeEncodings() : []
+            invocation.values.toggle("decode") ? entry.removeEncodings(at: SystemClock.wall()) : []
         let output = invocation.console.output
         if invocation.values.toggle("json") {
             output.write(

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReports
 
 /// Prints one line of a grep hit: the key, line number and other prefix fields, then the text with
 /// matches highlighted.

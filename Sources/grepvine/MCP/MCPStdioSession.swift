@@ -92,6 +92,9 @@ final class MCPStdioSession: Sendable {
         while !Task.isCancelled {
             switch step {
             case .reply(let reply): return reply
+            case .decode(let entry):
+                let response = entry.decodingResponse(at: SystemClock.wall())
+                step = call.receive(response, at: SystemClock.instant())
             case .send(let request):
                 let response = await channel.send(request)
                 step = call.receive(response, at: SystemClock.instant())

@@ -83,7 +83,7 @@ struct MCPToolTests {
         #expect(try http.tool("read", #""key":"b""#)["content"] == "")
     }
 
-    @Test("binary values and unprintable keys round-trip, and a collection is not read")
+    @Test("binary values and unprintable keys round-trip, and a collection is not edited")
     func binary() throws {
         for key in ["%FF", "a%0Ab", "base64:"] { put(key, "") }
         let keys = try http.tool("list").keys("keys")
@@ -96,7 +96,7 @@ struct MCPToolTests {
             ])
         #expect(try http.tool("list").keys("keys") == keys)
         _ = TestRedisClient(http.test).call("RPUSH", "list", "x")
-        #expect(try http.tool("read", #""key":"list""#).error == "wrong-type")
+        #expect(try http.tool("read", #""key":"list","decode":false"#).error == "wrong-type")
         #expect(
             try http.tool("edit", #""key":"list","old_text":"x","new_text":"""#).error
                 == "wrong-type")

@@ -145,6 +145,10 @@ def test_every_kind_of_document_opens_at_its_match(nodes, console):
     with page.expect_download() as download:
         page.get_by_role("button", name="Download").click()
     assert pathlib.Path(download.value.path()).read_bytes() == binary, "a download is exact"
+    store(nodes[0], {"packed": "eJxLVMhLTU3JSdVRSMxTSC0qyi8CMlIUEhVKMnNT80tLALQ9C08="})
+    page.goto(f"{nodes[0].url}/ui/?key=packed&q=needle&quorum=true")
+    shows(page, ".document mark", ["needle"], "a compressed value is decoded")
+    shows(page, ".facts", "base64, zlib", "its encodings are named")
     open_match("latin")
     shows(page, ".target mark", ["latin"], "a key and a line that are not UTF-8")
     open_match("task 900")

@@ -91,7 +91,7 @@ enum GrepCommands {
         _ summary: GrepSummary, of grep: GrepReplyBuffer, _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
-        output.appendMapHeader(9, version)
+        output.appendMapHeader(11, version)
         output.appendBulk("complete")
         output.appendBoolean(summary.isComplete, version)
         output.appendBulk("missing")
@@ -116,6 +116,25 @@ enum GrepCommands {
         output.appendBulk("reasons")
         output.appendArrayHeader(summary.reasons.count)
         for name in summary.reasonNames { output.appendBulk(name) }
+        output.appendBulk("unreadable_values")
+        output.appendInteger(summary.unreadableValues)
+        output.appendBulk("encodings")
+        grep.hits.bytes.withUnsafeBytes { appendEncodings(of: grep, $0, to: &output) }
+    }
+
+    /// Writes an array of the key and the names of its encodings for each hit that has any. These
+    /// are part of the summary, so that all hits have the same shape.
+    private static func appendEncodings(
+        of grep: GrepReplyBuffer, _ bytes: UnsafeRawBufferPointer, to output: inout IOBuffer
+    ) {
+        let encoded = grep.hits.entries.filter { !$0.totals.encodings.isEmpty }
+        output.appendArrayHeader(encoded.count)
+        for hit in encoded {
+            let names = hit.totals.encodings.names
+            output.appendArrayHeader(1 + names.count)
+            output.appendBulk(grep.name(of: hit.key(in: bytes)))
+            for name in names { output.appendBulk(name) }
+        }
     }
 }
 

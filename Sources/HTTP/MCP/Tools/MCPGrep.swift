@@ -9,7 +9,8 @@ extension MCPTool {
         description: "Searches all documents for lines that match a regular expression, in the"
             + " syntax of ripgrep, and returns them in key order. A complete result reflects every"
             + " write that was acknowledged before the call. Lines are cut to"
-            + " \(MCPExcerpt.maxBytes) bytes around the first match; use read for the rest.",
+            + " \(MCPExcerpt.maxBytes) bytes around the first match; use read for the rest."
+            + " Compression, base64 and JSON escapes are removed first.",
         isReadOnly: true,
         parameters: [
             MCPParameter("pattern", isRequired: true, "The pattern; it cannot span lines."),
@@ -18,6 +19,10 @@ extension MCPTool {
             MCPParameter("json_path", "Only JSON documents that satisfy this, such as $.n > 5."),
             MCPParameter("literal", .flag, "Take the pattern as plain text."),
             MCPParameter("ignore_case", .flag, "Match regardless of case."),
+            MCPParameter("raw", .flag, "Search only the stored bytes, without decoding."),
+            MCPParameter("key_names", .flag, "Search the keys instead of the documents."),
+            MCPParameter(
+                "unreadable", .flag, "With an empty pattern, list what cannot be decoded."),
             MCPParameter("context", .integer(0...10), "Lines to show before and after a match."),
             MCPParameter(
                 "output", .choice(["lines", "keys", "counts"]),
@@ -28,7 +33,7 @@ extension MCPTool {
                 "The maximum number of matching lines, or else of documents. Default: 100."),
             .cursor,
         ],
-        output: .covered(["documents": .array(of: grepDocument)]),
+        output: .covered(["documents": .array(of: grepDocument), "unreadable_values": .integer]),
         makeRun: { arguments throws(Failure) in try MCPGrep(arguments) })
 
     /// The schema of a hit. It names the members only in its description, because the official
@@ -36,7 +41,7 @@ extension MCPTool {
     private static let grepDocument = OpenAPISchema.any.with("type", .text("object")).described(
         "A document: key and version. The output counts adds count. The output lines adds lines,"
             + " a list of objects with line (the number), text, match (false for context) and"
-            + " truncated.")
+            + " truncated. A decoded document has encodings.")
 }
 
 /// One page of a grep at QUORUM. If the hits exceed the size of a result, the grep is cancelled and
@@ -46,15 +51,13 @@ struct MCPGrep: MCPToolRun {
         let key: String
         let version: Version
         let count: Int
+        let encodings: GrepEncodings
         let lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)]
 
         init(_ hit: GrepHit) {
             (key, version) = (MCPKeyText.encoded(hit.key.bytes), hit.version)
-            count = hit.matchingLines
-            lines = hit.lines.map { line in
-                let focus = line.matches.first?.lowerBound ?? 0
-                return (line.number, line.isMatch, MCPExcerpt(line.bytes, around: focus))
-            }
+            (count, encodings) = (hit.matchingLines, hit.encodings)
+            lines = hit.lines.map { ($0.number, $0.isMatch, MCPExcerpt(of: $0)) }
         }
     }
 
@@ -69,7 +72,8 @@ struct MCPGrep: MCPToolRun {
     /// The arguments that are options of every grep, with their names in `GrepOption.table`.
     private static let options = [
         "glob": "glob", "jsonpath": "json_path", "fixed": "literal", "ignorecase": "ignore_case",
-        "context": "context", "limit": "limit",
+        "context": "context", "limit": "limit", "raw": "raw", "keynames": "key_names",
+        "unreadable": "unreadable",
     ]
 
     init(_ arguments: MCPArguments) throws(Failure) {
@@ -91,6 +95,7 @@ struct MCPGrep: MCPToolRun {
         if arguments.text("output") == "counts" { query.output = .lineCounts }
         (query.limit, query.cursor) = (query.limit ?? 100, arguments.cursor)
         (query.consistency, query.maxReplyBytes) = (.quorum, 4 << 20)
+        if let problem = query.targetProblem { throw .badArgument(problem) }
     }
 
     func start() -> MCPToolStep { .send(.grep(query)) }
@@ -114,7 +119,7 @@ struct MCPGrep: MCPToolRun {
         var (hit, lastLine, matches) = (hit, 0, 0)
         room -= hit.key.bytes.count + 2 * MCPResult.itemOverhead
         for line in hit.lines where room >= 0 {
-            room -= min(line.bytes.count, MCPExcerpt.maxBytes) + MCPResult.itemOverhead
+            room -= MCPExcerpt(of: line).text.utf8.count + MCPResult.itemOverhead
             if line.isMatch, room >= 0 { matches += 1 }
         }
         if room < 0, !documents.isEmpty {
@@ -131,25 +136,36 @@ struct MCPGrep: MCPToolRun {
 
     private func finish(_ cursor: String?) -> MCPToolStep {
         let coverage = MCPCoverage(summary, hasMore: cursor != nil, cursor: cursor)
-        let lines = documents.isEmpty ? ["No matches."] : documents.flatMap(text)
+        var lines = documents.isEmpty ? ["No matches."] : documents.flatMap(text)
+        if summary.unreadableValues > 0 {
+            let warning =
+                "Values that could not be decoded, and may hide a match:"
+                + " \(summary.unreadableValues). The argument unreadable lists their keys."
+            lines.insert(warning, at: 0)
+        }
         return .finish(
-            MCPResult(coverage, lines: lines) { $0.objects("documents", of: documents, write) })
+            MCPResult(coverage, lines: lines) { json in
+                json.member("unreadable_values", summary.unreadableValues)
+                json.objects("documents", of: documents, write)
+            })
     }
 
     /// Returns the lines of a document in the form of ripgrep with headings.
     private func text(of document: Document) -> [String] {
-        switch query.output {
+        let note = document.encodings.isEmpty ? "" : " [\(document.encodings)]"
+        return switch query.output {
         case .lines:
-            ["", "\(document.key) (version \(document.version))"]
+            ["", "\(document.key) (version \(document.version))\(note)"]
                 + document.lines.map { "\($0.number)\($0.isMatch ? ":" : "-")\($0.excerpt.text)" }
-        case .lineCounts: ["\(document.key):\(document.count)"]
-        default: [document.key]
+        case .lineCounts: ["\(document.key):\(document.count)\(note)"]
+        default: [document.key + note]
         }
     }
 
     private func write(_ json: inout JSONWriter, _ document: Document) {
         json.member("key", document.key)
         json.member("version", document.version.description)
+        if !document.encodings.isEmpty { json.member("encodings", document.encodings.names) }
         if query.output == .lineCounts { json.member("count", document.count) }
         guard query.output == .lines else { return }
         json.objects("lines", of: document.lines) { json, line in

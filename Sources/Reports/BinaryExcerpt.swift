@@ -2,16 +2,16 @@ import GrepvineDistCore
 
 /// The printable form of a line with control characters or invalid UTF-8: the text around its
 /// matches, with `\xNN` for each such byte and `…` for each omitted part.
-struct BinaryExcerpt {
-    private(set) var text: [UInt8] = []
+package struct BinaryExcerpt {
+    package private(set) var text: [UInt8] = []
     /// The ranges of the matches in `text`.
-    private(set) var matches: [Range<Int>] = []
+    package private(set) var matches: [Range<Int>] = []
 
     /// The number of bytes shown on each side of a match, or at the start of a line without one.
     private static let margin = 60
 
     /// Returns nil if the line is ordinary text. `ranges` are the ascending matches in `line`.
-    init?(_ line: ArraySlice<UInt8>, around ranges: [Range<Int>]) {
+    package init?(_ line: ArraySlice<UInt8>, around ranges: [Range<Int>]) {
         guard Self.endOfText(in: line) < line.endIndex else { return nil }
         var position = line.startIndex
         for range in ranges where !range.isEmpty {
@@ -25,6 +25,12 @@ struct BinaryExcerpt {
             position = match.upperBound
         }
         append(line[position...], first: Self.margin, last: 0)
+    }
+
+    /// Returns all of `line`, with escapes unless it is ordinary text.
+    package static func escaping(_ line: ArraySlice<UInt8>) -> String {
+        let text = BinaryExcerpt(line, around: [line.indices])?.text ?? Array(line)
+        return String(decoding: text, as: UTF8.self)
     }
 
     /// Appends the first and the last bytes of `gap`, without splitting a character.
