@@ -30,6 +30,18 @@ struct QuorumGrepSeedTests {
         #expect(found != nil)
     }
 
+    @Test("greps find the text of encoded values, and count each unreadable value once")
+    func encodedValues() {
+        let seeds = Self.seeds.filter { SimulationPlan(seed: $0).hasEncodedValues }
+        let hasCounted = seeds.contains { seed in
+            let report = Simulation.run(seed: seed)
+            #expect(report.violations == [], "replay: grepvine-sim --seed \(seed)")
+            return report.coverage["final grep with unreadable values"] != nil
+        }
+        #expect(hasCounted)
+        #expect(!seeds.contains { SimulationPlan(seed: $0, revision: 9).hasEncodedValues })
+    }
+
     @Test("plans of earlier revisions have no greps at QUORUM")
     func earlierRevisions() {
         #expect(!Self.seeds.contains { SimulationPlan(seed: $0, revision: 4).hasQuorumGreps })

@@ -160,7 +160,9 @@ package struct HistoryChecker {
     private mutating func invoke(_ value: [UInt8], of key: Key, _ number: Int) {
         let previous = writers.updateValue(number, forKey: ValueBytes(bytes: value))
         precondition(previous == nil, "every written value must be unique")
-        firstLines[ValueBytes(bytes: Array(value.prefix { $0 != 10 }))] = key
+        for form in [value, EncodedValues.text(of: value)] {
+            firstLines[ValueBytes(bytes: Array(form.prefix { $0 != 10 }))] = key
+        }
     }
 
     private mutating func add(_ removal: Removal, to key: Key) {

@@ -135,7 +135,9 @@ struct QuorumGrepChecker {
     }
 
     private static func selects(_ query: GrepQuery, _ document: Document) -> Bool {
-        let hasMatch = Simulator.holds(document.text[...], Array(query.pattern.utf8))
-        return hasMatch != (query.output == .keysWithoutMatch)
+        let text = EncodedValues.text(of: document.text)
+        let hasMatch = Simulator.holds(text[...], Array(query.pattern.utf8))
+        guard query.output == .keysWithoutMatch else { return hasMatch }
+        return !hasMatch && !EncodedValues.isUnreadable(document.text)
     }
 }

@@ -177,14 +177,17 @@ extension Simulator {
 
     func checkFinalGrep(_ grep: ClientCall.Grep, _ summary: GrepSummary) {
         let name = "grep for \(grep.query.pattern)"
-        if !summary.isComplete { violations.append("\(name) is incomplete after the faults") }
+        if !summary.coversAllPartitions {
+            violations.append("\(name) is incomplete after the faults")
+        }
+        checkUnreadableValues(summary.unreadableValues, of: name)
         let pattern = Array(grep.query.pattern.utf8)
         let hits = Dictionary(grep.hits.map { ($0.key, $0) }) { first, _ in first }
         for key in workload.keys {
             let entry = finalEntries[key] ?? nil
             // Skip values with an expiry, which may expire between the read and the grep.
             if entry?.expiry != nil { continue }
-            let lines = (entry?.value ?? []).split(separator: 10).count {
+            let lines = EncodedValues.text(of: entry?.value ?? []).split(separator: 10).count {
                 Self.holds($0, pattern)
             }
             if hits[key]?.matchingLines ?? 0 != lines {
@@ -195,6 +198,16 @@ extension Simulator {
                 violations.append("\(name) found a stale version of \(key)")
             }
         }
+    }
+
+    /// Checks that a final grep counted each unreadable value once, unless it may have expired.
+    private func checkUnreadableValues(_ counted: Int, of name: String) {
+        let entries: [Entry] = finalEntries.values.compactMap { $0 }
+        let unreadable = entries.filter { EncodedValues.isUnreadable($0.value) }
+        let lasting = unreadable.count { $0.expiry == nil }
+        if counted > 0 { count("final grep with unreadable values") }
+        guard counted < lasting || counted > unreadable.count else { return }
+        violations.append("\(name) counted \(counted) of \(unreadable.count) unreadable values")
     }
 
     /// Naive substring search, which is many times faster than the generic `contains`.

@@ -105,6 +105,8 @@ package struct SimulationPlan: Sendable {
     private(set) var sparesClocksAfterBlackout = false
     /// Whether clients also grep at QUORUM, as in one run in two.
     package private(set) var hasQuorumGreps = false
+    /// Whether most values are encoded, as in a fifth of the runs without a memory limit.
+    package private(set) var hasEncodedValues = false
     /// Whether two clients have a near cache, as in one run in four.
     package private(set) var hasNearCaches = false
     /// Whether two clients follow the change feed or a grep, as in one run in three.
@@ -131,7 +133,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 9
+    package static let latestRevision = 10
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -179,6 +181,7 @@ package struct SimulationPlan: Sendable {
         addUnsyncedLoss(seed: seed)
         addDatabaseFlushes(seed: seed)
         addClockRewinds(seed: seed)
+        hasEncodedValues = revision >= 10 && seed % 5 == 2 && memoryLimit == nil
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.

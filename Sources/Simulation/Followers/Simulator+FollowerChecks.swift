@@ -158,7 +158,8 @@ extension Simulator {
     }
 
     private static func isMatch(_ value: [UInt8], _ query: GrepQuery) -> Bool {
-        holds(value.prefix(QuorumGrepChecker.textLength), Array(query.pattern.utf8))
+        let text = EncodedValues.text(of: value)
+        return holds(text.prefix(QuorumGrepChecker.textLength), Array(query.pattern.utf8))
     }
 
     /// Checks the deliveries against the history of the writes, all of which have ended.

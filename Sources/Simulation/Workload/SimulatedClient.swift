@@ -174,6 +174,10 @@ struct KeyValueWorkload {
         let first = Self.words[Int.random(in: 0..<Self.words.count, using: &random)]
         let second = Self.words[Int.random(in: 0..<Self.words.count, using: &random)]
         let text = Array("\(key) \(written) \(first)\nand then \(second)".utf8)
+        if plan.hasEncodedValues {
+            // An unreadable value would cause a gap in a followed grep.
+            return EncodedValues.encode(text, number: written, allowsUnreadable: !plan.hasFollowers)
+        }
         guard plan.evictingMemory ?? plan.spillingMemory != nil else { return text }
         let padding = Int.random(in: 0..<24_000, using: &random)
         return text + [10] + [UInt8](repeating: UInt8(ascii: "."), count: padding)

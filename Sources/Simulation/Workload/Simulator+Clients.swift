@@ -88,6 +88,7 @@ extension Simulator {
     /// at ONE with that minimum version (rules R4, G4).
     func grepAll(of client: Int, at machine: SimulatedMachine) {
         var query = GrepQuery("^")
+        if plan.hasEncodedValues { query.target = .rawValues }
         var reads: [Key: Int] = [:]
         for key in workload.keys {
             let read = checker.invoke(

@@ -27,7 +27,7 @@ extension Simulator {
         guard let start = grep.quorumStart else { return }
         let (history, skew) = (checker.quorumGreps, checker.skew)
         var faults = grep.hits.compactMap { history.fault(of: $0, grep.query, start, skew: skew) }
-        count(summary.isComplete ? "complete grep at QUORUM" : "incomplete grep at QUORUM")
+        count(summary.coversAllPartitions ? "complete grep at QUORUM" : "incomplete grep at QUORUM")
         let (found, missing) = (Set(grep.hits.map(\.key)), PartitionSet(summary.missing))
         let last = summary.limitReached ? grep.hits.last?.key : nil
         for key in start.committed.keys.sorted()
