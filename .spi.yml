@@ -1,5 +1,5 @@
 # Settings for the Swift Package Index, which hosts the documentation. Its build needs the Debian
-# packages zlib1g-dev, libssl-dev and libmsgpack-dev.
+# packages zlib1g-dev, libssl-dev, libmsgpack-dev, libzstd-dev and liblz4-dev.
 version: 1
 builder:
   configs:

@@ -11,7 +11,7 @@ CORPUS ?= corpus
 # benchmarks that compare two builds.
 OLD ?=
 # `make fuzz`: the targets, the time for each, and how many run at once.
-FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns c
+FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns decoders c
 FUZZ_SECONDS ?= 600
 FUZZ_JOBS ?= 1
 # Installation prefix for `make install`.
@@ -48,7 +48,7 @@ help: ## list the targets
 
 deps: ## install missing Debian packages (libraries and test tools)
 	@Scripts/install-packages.sh pkg-config zlib1g-dev libmsgpack-dev libssl-dev liblua5.1-0-dev \
-		lua-cjson-dev libcurl4-openssl-dev libjemalloc2 \
+		lua-cjson-dev libzstd-dev liblz4-dev libcurl4-openssl-dev libjemalloc2 \
 		ripgrep redis-tools python3-redis python3-h11 python3-jsonschema iproute2 curl
 
 build: deps ## build grepvine, the simulator and the tests in debug mode

@@ -22,6 +22,7 @@ private let target: any FuzzTarget.Type = {
     case "gossip": GossipTarget.self
     case "restore": RestoreTarget.self
     case "patterns": PatternTarget.self
+    case "decoders": DecoderTarget.self
     case "c": CTarget.self
     default: fatalError("FUZZ_TARGET must be one of the Makefile's FUZZ_TARGETS")
     }
