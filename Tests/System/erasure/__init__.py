@@ -1,0 +1,1 @@
+"""The erasure guide, and the applications that it is tested with."""

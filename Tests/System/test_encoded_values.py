@@ -1,0 +1,67 @@
+"""Compressed, escaped and unreadable values on three nodes."""
+
+import base64
+import gzip
+import json
+import lzma
+import zlib
+
+import pytest
+
+from harness import call
+
+LINE = "to Zoë <zoe@example.org>"
+TEXT = f"{'an order at example.org, ' * 20}\n{LINE}\n".encode()
+STRINGS = {
+    "base64": base64.b64encode(TEXT),
+    "escaped": json.dumps({"line": LINE}),
+    "gzip": gzip.compress(TEXT),
+    "plain": TEXT,
+    "zlib": b"\0\x11header" + zlib.compress(TEXT),
+}
+MATCHES = sorted([*STRINGS, "list"])
+
+
+@pytest.fixture
+def node(new_cluster):
+    cluster = new_cluster()
+    first, second, _ = cluster.start(3)
+    for key, value in {**STRINGS, "visits:Zoë": zlib.compress(b"three")}.items():
+        call(first.resp, "SET", key, value)
+    body = base64.b64encode(zlib.compress(TEXT)).decode()
+    call(first.resp, "RPUSH", "list", "first", json.dumps({"body": body}))
+    cluster.await_sync()
+    return second
+
+
+def http_grep(node, parameters):
+    return list(map(json.loads, node.get(f"/v1/grep?pattern=Zo%C3%AB&{parameters}").splitlines()))
+
+
+def test_encoded_values_are_found_and_shown(node):
+    for level in "one", "quorum":
+        assert node.require("grep", "-l", "Zoë", "--consistency", level).split() == MATCHES
+    assert node.require("grep", "-l", "Zoë", "--raw").split() == ["plain"]
+    assert node.require("grep", "-l", "Zoë", "--keys").split() == ["visits:Zoë"]
+    assert node.require("get", "--decode", "zlib").splitlines()[1] == LINE
+    assert node.get("/v1/keys/zlib?decode=true") == TEXT.decode()
+    hit, summary = http_grep(node, "prefix=zlib")
+    assert (hit["line"], hit["text"], hit["encodings"]) == (2, LINE, ["zlib"])
+    assert summary["complete"]
+
+
+def test_an_unreadable_value_is_reported_and_does_not_stop_a_deletion(node):
+    call(node.resp, "SET", "archive", lzma.compress(TEXT))
+    node.require("await-sync")
+    for level in "one", "quorum":
+        assert node.run("grep", "absent", "--consistency", level)[0] == 3
+        *hits, summary = http_grep(node, f"files&consistency={level}")
+        assert [hit["key"] for hit in hits] == MATCHES
+        assert (summary["complete"], summary["unreadable_values"]) == (False, 1)
+    assert "archive" in node.run("grep", "--unreadable")[1]
+
+    code, output = node.run("grep", "Zoë", "--delete", "--yes")
+    assert code == 3 and "archive" in output
+    assert node.require("keys", "--consistency", "quorum").split() == ["archive", "visits:Zoë"]
+    node.require("grep", "Zoë", "--keys", "--delete", "--yes")
+    assert node.require("keys", "--consistency", "quorum").split() == ["archive"]
