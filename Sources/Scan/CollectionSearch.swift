@@ -19,7 +19,7 @@ struct CollectionSearch {
     private var hasElements = false
     private var lastDecoded: (part: Int, elements: DecodedElements)?
     /// The forms that the elements in `lastDecoded` may have.
-    private var forms: ValueForms = []
+    private var forms: ValueForms = .plain
     private var hit: DocumentHit
 
     /// No more elements are selected, and no more context is added, after this many bytes. The hit
@@ -71,12 +71,13 @@ struct CollectionSearch {
     ) -> DecodedElements? {
         if let lastDecoded, lastDecoded.part == index { return lastDecoded.elements }
         guard !matcher.pollStop(), let text = reader.text(index, &locator) else { return nil }
-        forms = query.decodesValues ? text.withUnsafeBytes(ValueForms.init(ofStoredElements:)) : []
+        forms =
+            query.decodesValues ? text.withUnsafeBytes(ValueForms.init(ofStoredElements:)) : .plain
         var failures: GrepEncodings = []
-        let (filter, isEncoded) = (matcher.jsonFilter, forms.contains(.encoded))
+        let (filter, isEncoded) = (matcher.jsonFilter, forms == .encoded)
         func passesFilter(_ value: [UInt8]) -> Bool {
             if filter.matches(value.span.bytes) { return true }
-            guard isEncoded, value.withUnsafeBytes(ValueForms.init(of:)).contains(.encoded),
+            guard isEncoded, value.withUnsafeBytes(ValueForms.init(of:)) == .encoded,
                 !matcher.pollStop()
             else { return false }
             let decoded = value.withUnsafeBytes { DecodedValue($0) }
@@ -98,8 +99,8 @@ struct CollectionSearch {
         of element: DecodedElements.Element, in decoded: DecodedElements,
         _ matcher: inout LineMatcher
     ) -> (text: DecodedText, isMatch: Bool)? {
-        guard !forms.isEmpty, !matcher.isStopped else { return nil }
-        if forms.contains(.encoded), let value = decoded.decodedValue(of: element) {
+        guard forms != .plain, !matcher.isStopped else { return nil }
+        if forms == .encoded, let value = decoded.decodedValue(of: element) {
             return matcher.pollStop() ? nil : matcher.text(of: value)
         }
         return decoded.withBytes(of: element) { matcher.respell($0) }.map { ($0, true) }

@@ -9,7 +9,7 @@ extension DecodedElements {
         withBytes(of: element) { bytes in
             let columns = columns(of: element)
             let isEncoded = columns.contains {
-                ValueForms(of: UnsafeRawBufferPointer(rebasing: bytes[$0])).contains(.encoded)
+                ValueForms(of: UnsafeRawBufferPointer(rebasing: bytes[$0])) == .encoded
             }
             return isEncoded ? DecodedValue(element: bytes, columns: columns) : nil
         }
@@ -25,7 +25,7 @@ extension DecodedElements {
 extension RecordView {
     /// Probes the value for the forms that a search has to consider.
     var valueForms: ValueForms {
-        if contentType.isChunkedTable || contentType == .chunkByName { return [] }
+        if contentType.isChunkedTable || contentType == .chunkByName { return .plain }
         return holdsElements ? ValueForms(ofStoredElements: value) : ValueForms(of: value)
     }
 
@@ -36,7 +36,7 @@ extension RecordView {
             return (decoded.textToIndex, decoded.failures.isEmpty)
         }
         var text: [UInt8] = []
-        let isEncoded = valueForms.contains(.encoded)
+        let isEncoded = valueForms == .encoded
         for elements in DecodedElements.readings(of: Array(value), contentType) {
             text += elements.text
             for element in elements.elements where isEncoded {

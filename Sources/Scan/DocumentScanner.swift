@@ -10,7 +10,7 @@ struct MatchedDocument {
     /// The number of matching lines, or 1 when the query does not count lines. It is 0 for a string
     /// that the index knows to be unreadable and without a match.
     let lineCount: Int
-    /// The forms of a string to search again when its hit is built; nil if the stored bytes suffice.
+    /// The forms of a string to search again for its hit; nil if the stored bytes suffice.
     var forms: ValueForms?
 }
 
@@ -37,6 +37,7 @@ struct DocumentScanner {
     /// counts in full when its collection is searched. A search with a limit searches few of them.
     let countsChunksWhenSearched: Bool
     let decodesValues: Bool
+    private let ignoresEscapedQuotes: Bool
     private let target: GrepQuery.Target
     private let requiresMatchingLine: Bool
     private let hasFilter: Bool
@@ -60,6 +61,7 @@ struct DocumentScanner {
         hasFilter = task.query.filter.jsonPath != nil
         (decodesValues, target) = (task.query.decodesValues, task.query.target)
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
+        ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
         elementPrefilter = matcher.elementPrefilter
         locator = RecordLocator(task.snapshot)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
@@ -106,7 +108,7 @@ struct DocumentScanner {
     /// Searches a record that the search covers. The result is meaningless if `hasEnded`.
     ///
     /// - Parameters:
-    ///   - forms: The forms of the value, if an index has recorded them.
+    ///   - forms: The forms of the value, if they are known.
     ///   - slices: The only ranges of the segment that may hold a matching line, or nil to search
     ///     the entire value.
     mutating func inspect(
@@ -116,14 +118,16 @@ struct DocumentScanner {
         guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
         if target == .keys { return inspectKey(of: record) }
         if slices == nil { work.scannedBytes += UInt64(record.size) }
-        let forms = decodesValues ? forms ?? record.valueForms : []
-        if target == .unreadableValues, !forms.contains(.encoded) { return nil }
+        let forms = decodesValues ? forms ?? record.valueForms : .plain
+        if target == .unreadableValues, forms != .encoded { return nil }
         if record.holdsElements { return inspectElements(record, forms) }
         work.documents += 1
-        if !forms.isEmpty, needsDecoding(record, forms, slices, of: segment) {
+        if forms != .plain, forms != .quoted || !ignoresEscapedQuotes,
+            needsDecoding(record, forms, slices, of: segment)
+        {
             return MatchedDocument(record: record, lineCount: 1, forms: forms)
         }
-        if forms.contains(.encoded) { return nil }
+        if forms == .encoded { return nil }
         if sample != nil { learn(from: record) }
         guard requiresMatchingLine else {
             return matcher.hasMatch(in: record.value.bytes)
@@ -143,7 +147,7 @@ struct DocumentScanner {
         work.documents += 1
         let name = LineMatcher.name(of: record.key)
         return matcher.hasMatch(in: name.bytes)
-            ? MatchedDocument(record: record, lineCount: 1, forms: []) : nil
+            ? MatchedDocument(record: record, lineCount: 1, forms: .plain) : nil
     }
 
     /// Returns whether an encoded string may have a hit or is unreadable, or whether escapes hide a
@@ -155,11 +159,10 @@ struct DocumentScanner {
     ) -> Bool {
         if let slices {
             let bytes = segment.bytes
-            if forms.contains(.encoded), countLines(in: slices, of: segment) > 0 { return true }
-            return forms.contains(.escaped)
-                && slices.contains { matcher.respell(.init(rebasing: bytes[$0])) != nil }
+            if forms == .encoded, countLines(in: slices, of: segment) > 0 { return true }
+            return slices.contains { matcher.respell(.init(rebasing: bytes[$0])) != nil }
         }
-        guard forms.contains(.encoded) else { return matcher.respell(record.value) != nil }
+        guard forms == .encoded else { return matcher.respell(record.value) != nil }
         let decoded = DecodedValue(record.value)
         work.scannedBytes += UInt64(decoded.size)
         bytesUntilPoll -= decoded.failures.isEmpty ? decoded.size : Self.pollInterval
@@ -183,7 +186,7 @@ struct DocumentScanner {
         -> MatchedDocument?
     {
         var offset = 0
-        if forms.isEmpty, let elementPrefilter {
+        if forms == .plain, let elementPrefilter {
             guard
                 let candidate = elementPrefilter.next(
                     in: record.value, from: 0, to: record.valueLength)

@@ -117,7 +117,7 @@ struct IndexScan {
         _ scanner: inout DocumentScanner
     ) -> MatchedDocument? {
         let (forms, number) = (document.attributes.forms, Int(document.number))
-        let isEncoded = forms.contains(.encoded) && scanner.decodesValues
+        let isEncoded = forms == .encoded && scanner.decodesValues
         guard document.attributes.isSliced, scanner.task.query.requiresMatchingLine,
             !isEncoded || !candidates.matching.contains(number)
         else {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineSearch
 import GrepvineStorage
 
 /// The scan of the part of a segment that no index covers. It reads every record's header in log
@@ -33,13 +34,16 @@ struct LogScan {
         _ matches: inout [MatchedDocument], in segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
+        let memo = scanner.decodesValues && offset < segment.tail ? segment.makeMemo() : nil
         while offset < segment.tail {
+            let start = offset
             segment.prefetch(at: offset + Self.prefetchDistance, lines: 4)
             let record = segment.record(at: offset)
             let isLive = !segment.isDead(at: offset) || segment.isCold && record.isCorruptSentinel
             offset += record.size
             if isLive, scanner.covers(record, of: segment), isInBounds(record) {
-                let match = scanner.inspect(record, of: segment)
+                let forms = memo.map { Self.forms(of: record, at: start, $0) }
+                let match = scanner.inspect(record, of: segment, forms: forms)
                 if scanner.hasEnded { return false }
                 if let match { add(match, to: &matches, poll) }
             }
@@ -50,6 +54,19 @@ struct LogScan {
         (offset, lowerBound, upperBound) = (start, upperBound, nil)
         wanted = min(wanted * Self.growthPerPass, 1 << 32)
         return true
+    }
+
+    /// Probing a plain value takes longer than searching it, so the memo keeps the result. Encoded
+    /// values are probed every time.
+    @inline(__always)
+    private static func forms(of record: RecordView, at offset: Int, _ memo: RecordMemo)
+        -> ValueForms
+    {
+        let known = memo[offset]
+        if known != 0 { return ValueForms(bits: known - 1) }
+        let forms = record.valueForms
+        if forms != .encoded { memo.store(forms.rawValue + 1, at: offset) }
+        return forms
     }
 
     @inline(__always)

@@ -82,7 +82,7 @@ package struct SnapshotSearch {
                 steps += 1
                 let isLong =
                     match.record.holdsElements || match.record.valueLength > 4096
-                    || match.forms?.contains(.encoded) == true
+                    || match.forms == .encoded
                 if scanner.matcher.isStopped || (isLong || steps % Self.hitsPerPoll == 0) && poll()
                 {
                     break scanning

@@ -12,7 +12,7 @@ enum DecoderTarget: FuzzTarget {
             _ = ValueForms(ofStoredElements: value)
             let isPlain = DecodedValue(value, limit: limit).text.elementsEqual(value)
             precondition(
-                isPlain || ValueForms(of: value).contains(.encoded), "the probe missed an encoding")
+                isPlain || ValueForms(of: value) == .encoded, "the probe missed an encoding")
         }
         var query = GrepQuery(input.text(0))
         query.options.isLiteral = true

@@ -115,6 +115,15 @@ struct DecodingTests {
         #expect(others?.lines.map(\.number) == [1, 3])
     }
 
+    @Test("a value that replaces a searched one in place is probed again")
+    func overwritten() throws {
+        let fixture = SearchFixture(segmentSize: 1 << 20)
+        for (value, count) in [(#""Zoe Berg""#, 0), (#""Zo\u00eb""#, 1)] {
+            fixture.set("k", Array(value.utf8))
+            #expect(try Self.hits(GrepQuery("Zoë"), fixture).count == count)
+        }
+    }
+
     @Test("the stored bytes are searched too, and alone in a raw search")
     func storedBytes() throws {
         let value = Array("Größe".utf8) + ValueEncoding.gzip.encode(Self.letter)

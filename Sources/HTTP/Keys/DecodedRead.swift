@@ -54,7 +54,7 @@ struct DecodedRead: Sendable {
 
     private static func mayNeedDecoding(_ entry: Entry) -> Bool {
         entry.contentType.isCollection || entry.value.count > maxProbedBytes
-            || entry.value.withUnsafeBytes { ValueForms(of: $0).contains(.encoded) }
+            || entry.value.withUnsafeBytes { ValueForms(of: $0) == .encoded }
     }
 
     private mutating func decode(_ entry: Entry) -> Step {

@@ -100,7 +100,7 @@ final class FollowedQuery {
                 chunks.keys.filter { key in
                     guard !matcher.pollStop(), let chunk = locator.find(key) else { return false }
                     return prefilter.next(in: chunk.value, from: 0, to: chunk.valueLength) != nil
-                        || query.decodesValues && !chunk.valueForms.isEmpty
+                        || query.decodesValues && chunk.valueForms != .plain
                 })
         }
         var search = CollectionSearch(reader, query, at: task.time)

@@ -97,7 +97,7 @@ struct FollowedQuerySet {
         let decodes = !patterns.decoding.isEmpty
         task.copies.withUnsafeBytes { copies in
             for (index, range) in task.values.enumerated() where decodes && isPlain[index] {
-                isPlain[index] = ValueForms(of: .init(rebasing: copies[range])).isEmpty
+                isPlain[index] = ValueForms(of: .init(rebasing: copies[range])) == .plain
             }
             patterns.findCandidates(in: copies, at: task.values) { member, index in
                 if isPlain[index] { found(member, index, nil) }
@@ -121,7 +121,7 @@ struct FollowedQuerySet {
         inString value: UnsafeRawBufferPointer, _ found: (Int, GrepEncodings?) -> Void
     ) {
         var matching = patterns.candidates(inSpellingsOf: value)
-        if !patterns.decoding.isEmpty, ValueForms(of: value).contains(.encoded) {
+        if !patterns.decoding.isEmpty, ValueForms(of: value) == .encoded {
             let decoded = DecodedValue(value)
             matching.formUnion(candidates(inDecoded: decoded.textToIndex))
             if !decoded.failures.isEmpty {
@@ -137,7 +137,7 @@ struct FollowedQuerySet {
         var matching = Set(patterns.candidates(inEscaped: parts.map { $0.value }))
         var bytes = 0
         for part in parts where !patterns.decoding.isSubset(of: matching) {
-            guard !part.valueForms.isEmpty else { continue }
+            guard part.valueForms != .plain else { continue }
             let (text, isComplete) = part.textToIndex()
             bytes += text.count
             let isFiltered = isComplete && bytes <= Self.maxFilteredBytes

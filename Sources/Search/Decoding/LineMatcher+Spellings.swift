@@ -2,6 +2,9 @@ import GrepvineDistCore
 
 /// The choice of the text in which a value is searched (design decision 0130).
 extension LineMatcher {
+    /// Whether the pattern matches the same lines whether or not quotation marks are escaped.
+    package var ignoresEscapedQuotes: Bool { !finder.significantEscapes.contains(0x22, 0x22) }
+
     /// Returns the innermost layer that has a matching line, or else the decoded text, with its
     /// lines spelled so that they match. `isMatch` ignores the query's inversion.
     package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {

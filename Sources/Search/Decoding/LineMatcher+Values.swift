@@ -20,10 +20,10 @@ extension LineMatcher {
                 encodings: encodings, into: &hits)
         }
         if query.target == .keys { return unsafe search(Self.name(of: key), [], isFiltered: true) }
-        let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : []
-        guard forms.contains(.encoded) else {
+        let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : .plain
+        guard forms == .encoded else {
             guard query.target != .unreadableValues else { return false }
-            guard !forms.isEmpty, let text = unsafe respell(value) else {
+            guard forms != .plain, let text = unsafe respell(value) else {
                 return unsafe search(value, [], isFiltered: false)
             }
             return unsafe passesFilter(value.bytes)

@@ -11,7 +11,7 @@ package struct IndexInput {
 
     package init(
         record: Range<Int>, key: Range<Int>, value: Range<Int>?, partition: Partition,
-        forms: ValueForms = []
+        forms: ValueForms = .plain
     ) {
         self.forms = forms
         (self.record, self.key, self.value, self.partition) = (record, key, value, partition)

@@ -26,7 +26,7 @@ package struct DocumentAttributes: Sendable {
     /// The number of 64-byte cache lines that the record touches, at most 8.
     package var cacheLines: Int { Int(bits >> 10) % Self.maxCacheLines + 1 }
 
-    package var forms: ValueForms { ValueForms(rawValue: UInt8(bits >> 13 & 3)) }
+    package var forms: ValueForms { ValueForms(bits: UInt8(bits >> 13)) }
 
     /// Whether the value is indexed in slices, each of which is a block of its own.
     package var isSliced: Bool { bits >> 15 == 1 }

@@ -60,7 +60,7 @@
     ///
     /// - Parameters:
     ///   - maxBytes: The size that the index should not exceed, evaluated once every record has
-    ///     been decoded. Posting lists lose precision to fit, but keep at least one bit per posting.
+    ///     been decoded. Posting lists lose precision to fit, down to one bit per posting.
     ///   - decode: Returns the text of the encoded value of the record at an offset.
     package consuming func finish(
         maxBytes: @autoclosure () -> Int, decode: (Int) -> Decoded,
@@ -103,7 +103,7 @@
         var (documents, slices): ([Block], [Block]) = ([], [])
         for (number, entry) in table.takeSorted().enumerated() {
             var attributes = entry.attributes
-            let isEncoded = attributes.forms.contains(.encoded)
+            let isEncoded = attributes.forms == .encoded
             if let value = entry.value, isEncoded || value.count > sliceSize + sliceSize / 2 {
                 attributes.markSliced()
                 documents.append(isEncoded ? .encoded(record: entry.record) : Block(0..<0))

@@ -10,6 +10,6 @@ package struct LiteralPrefilter: Sendable {
     package func mayMatch(_ text: UnsafeRawBufferPointer) -> Bool {
         unsafe scanner.mayContainLiteral(text)
             || passesEscapes && text.first(of: 0x5c, from: 0, to: text.count) < text.count
-            || passesOtherForms && !ValueForms(of: text).isEmpty
+            || passesOtherForms && ValueForms(of: text) != .plain
     }
 }

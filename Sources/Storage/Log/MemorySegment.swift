@@ -1,4 +1,5 @@
 import Glibc
+import Synchronization
 
 /// A contiguous memory mapping to which records are appended. It is unmapped when the last
 /// reference is released, on any thread.
@@ -12,6 +13,7 @@ package final class MemorySegment: @unchecked Sendable {
     package let capacity: Int
     /// The size of the mapping in bytes, which is its memory use once all pages are touched.
     package let footprint: Int
+    private let memoMapping = AtomicLazyReference<MemorySegment>()
 
     /// Zero bytes reserved after the last record, so that a SIMD load never reads past the mapping.
     package static let padding = 64
@@ -66,6 +68,16 @@ package final class MemorySegment: @unchecked Sendable {
 
     deinit { munmap(base, footprint) }
 
+    /// The segment's memo, if a search has made one.
+    var memo: RecordMemo? { memoMapping.load().map(RecordMemo.init) }
+
+    func makeMemo() -> RecordMemo? {
+        memo
+            ?? MemorySegment(bytes: footprint / RecordMemo.ratio, usesHugePages: false).map {
+                RecordMemo(mapping: memoMapping.storeIfNil($0))
+            }
+    }
+
     /// Releases the segment's memory by mapping a file over it at the same address. The file must
     /// hold identical bytes at `offset`, so readers on any thread are unaffected. Returns false if
     /// the mapping fails.
@@ -77,8 +89,8 @@ package final class MemorySegment: @unchecked Sendable {
         return true
     }
 
-    /// Drops the resident pages of a file-backed segment. The kernel keeps them in its page cache
-    /// while memory allows.
+    /// Drops the resident pages. The kernel keeps those of a file in its page cache while memory
+    /// allows; other pages become zeros.
     package func dropPages() { madvise(base, footprint, MADV_DONTNEED) }
 
     /// Releases the unused memory at the end of the segment. Keeps the huge pages that hold records

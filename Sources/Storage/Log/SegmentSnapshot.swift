@@ -70,6 +70,9 @@ package struct SegmentSnapshot: Sendable {
         for line in 0..<lines { grepvine_prefetch(segment.base + offset + line &* 64) }
     }
 
+    /// Returns the segment's memo, or nil if it cannot be mapped.
+    package func makeMemo() -> RecordMemo? { segment.makeMemo() }
+
     package func isDead(at offset: Int) -> Bool { dead.contains(offset) }
 
     /// Visits the live records in append order from `offset`, which is 0 or the result of an

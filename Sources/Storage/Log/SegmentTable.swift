@@ -116,6 +116,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             address.offset >= states[number].searchIndex?.covered ?? 0
         else { return false }
         states[number].indexing.overwritten += size
+        states[number].segment?.memo?.clear(at: address.offset)
         return true
     }
 
@@ -193,6 +194,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     mutating func attach(_ index: SerializedSearchIndex, to number: Int) {
         searchIndexBytes += index.footprint - (states[number].searchIndex?.footprint ?? 0)
         states[number].searchIndex = index
+        states[number].segment?.memo?.clear()
     }
 
     mutating func removeAll() {
@@ -345,6 +347,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         guard spare == nil, isKnownUniquelyReferenced(&segment), let segment,
             segment.footprint == MemorySegment.footprint(of: maxSegmentSize)
         else { return }
+        segment.memo?.clear()
         spare = segment
         spareAge = 0
         mappedBytes += segment.footprint

@@ -111,7 +111,7 @@ struct FileGrep {
         if encodings.isUnreadable, request.query.output == .keysWithoutMatch { return }
         let decodes =
             request.query.decodesValues && text.count <= DecodedValue.maxBytes
-            && !ValueForms(of: text).isEmpty
+            && ValueForms(of: text) != .plain
         if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold {
             searchStreaming(entry, text, encodings)
         } else if var hit = decodes ? searchDecoding(entry, text) : search(entry, text) {

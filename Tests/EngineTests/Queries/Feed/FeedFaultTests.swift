@@ -243,7 +243,7 @@ struct FeedFaultTests {
     }
 
     @Test("an unreadable value is one gap, and delays no hit")
-    func unreadableValue() {
+    func undecodableValue() {
         let feed = FeedCluster()
         var grep = GrepQuery("needle")
         let reader = feed.open { $0.grep = grep }

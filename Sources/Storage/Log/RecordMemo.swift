@@ -1,0 +1,32 @@
+import Synchronization
+
+/// Two bits for each record of a segment, in which one search leaves a result for the next. They
+/// are zero until then, and again once the record has changed. Any thread may use them.
+package struct RecordMemo: Sendable {
+    let mapping: MemorySegment
+
+    /// The number of segment bytes for each byte of the memo. Records are at least 32 bytes apart.
+    static let ratio = 128
+
+    @inline(__always)
+    package subscript(offset: Int) -> UInt8 {
+        byte(offset).pointee.load(ordering: .relaxed) &>> shift(offset) & 3
+    }
+
+    package func store(_ bits: UInt8, at offset: Int) {
+        byte(offset).pointee.bitwiseOr((bits & 3) &<< shift(offset), ordering: .relaxed)
+    }
+
+    func clear(at offset: Int) {
+        byte(offset).pointee.bitwiseAnd(~(3 &<< shift(offset)), ordering: .relaxed)
+    }
+
+    /// Clears all bits and releases their memory.
+    func clear() { mapping.dropPages() }
+
+    private func byte(_ offset: Int) -> UnsafeMutablePointer<Atomic<UInt8>> {
+        (mapping.base + offset / Self.ratio).assumingMemoryBound(to: Atomic<UInt8>.self)
+    }
+
+    private func shift(_ offset: Int) -> UInt8 { UInt8(offset >> 4 & 6) }
+}
