@@ -100,7 +100,8 @@ let package = Package(
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Compression", ["CCompression", "CZlib"]),
         library(
-            "Search", safe: true, ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression"],
+            "Search", safe: true,
+            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors"],
             with: alwaysOptimised),
         // Edges: memory and sockets.
         library("Storage", ["GrepvineDistCore", "CPOSIX", "CLinux"], with: inlining),
@@ -169,6 +170,7 @@ let package = Package(
         .target(
             name: "CLua", path: "Sources/CLua",
             linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
+        .systemLibrary(name: "CVectors", path: "Sources/CVectors"),
         .systemLibrary(name: "CCompression", path: "Sources/CCompression"),
         // Needs only libcurl's headers: the library is loaded at run time (docs/decisions/0108).
         .target(name: "CCurl", path: "Sources/CCurl"),

@@ -57,15 +57,22 @@ package struct BinaryExcerpt {
         }
     }
 
-    /// Returns the index of the first byte that is neither printable nor white space.
+    /// Returns the index of the first byte that is neither printable nor white space, and does not
+    /// begin a terminal's colour code.
     private static func endOfText(in line: ArraySlice<UInt8>) -> Int {
         var index = line.startIndex
         while index < line.endIndex {
             let length = printableLength(at: index, in: line)
-            guard length > 0 || (10...13).contains(line[index]) else { break }
+            guard length > 0 || (10...13).contains(line[index]) || startsWithColour(line[index...])
+            else { break }
             index += max(1, length)
         }
         return index
+    }
+
+    private static func startsWithColour(_ bytes: ArraySlice<UInt8>) -> Bool {
+        bytes.starts(with: "\u{1b}[".utf8)
+            && bytes.dropFirst(2).first { !"0123456789;".utf8.contains($0) } == UInt8(ascii: "m")
     }
 
     /// Returns the length of the tab or printable character at `index`, or 0 if there is none.

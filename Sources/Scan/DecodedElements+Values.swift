@@ -35,17 +35,18 @@ extension RecordView {
             let decoded = DecodedValue(value)
             return (decoded.textToIndex, decoded.failures.isEmpty)
         }
-        var text: [UInt8] = []
+        var (text, work) = ([UInt8](), 0)
         let isEncoded = valueForms == .encoded
         for elements in DecodedElements.readings(of: Array(value), contentType) {
             text += elements.text
             for element in elements.elements where isEncoded {
                 guard let decoded = elements.decodedValue(of: element) else { continue }
                 // Such a record is a candidate for every search, and needs no trigrams.
-                guard decoded.failures.isEmpty, text.count < DecodedValue.maxBytes else {
+                guard decoded.failures.isEmpty, work < DecodedValue.maxBytes else {
                     return ([], false)
                 }
                 text += decoded.textToIndex
+                work += decoded.size
             }
         }
         return (text, true)

@@ -145,7 +145,9 @@ struct ArgumentParsingTests {
     @Test("a flag takes a value in every command or in none, so it can precede the command")
     func oneKindOfFlag() {
         // `lock --wait` takes a duration and `topology --wait` does not, so it must follow them.
-        for (flag, settings) in Dictionary(grouping: Setting.all, by: \.flag) where flag != "wait" {
+        // The same goes for `bench --keys` and `grep --keys`.
+        for (flag, settings) in Dictionary(grouping: Setting.all, by: \.flag)
+        where flag != "wait" && flag != "keys" {
             #expect(Set(settings.map { $0.kind == .toggle }).count == 1, "--\(flag)")
         }
     }

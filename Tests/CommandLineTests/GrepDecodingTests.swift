@@ -62,6 +62,9 @@ struct GrepDecodingTests {
         #expect(await node.run("grep", "needle").output == "k:…\(shown)\\x00needle\\x0d\\x94\n")
         #expect(await node.run("grep", "-ob", "needle").output == "k:199:needle\n")
         #expect(await node.run("grep", "-aI", "needle").bytes == value + [10])
+        let coloured = "\u{1b}[1;31mneedle\u{1b}[0m \(long)\n"
+        _ = await node.run("set", "k", RawArgument(Array(coloured.utf8)))
+        #expect(await node.run("grep", "-I", "needle").output == coloured)
     }
 
     @Test("files are decoded only with -z, which reports an unreadable file")

@@ -22,7 +22,7 @@ enum ImportGraph {
         "JSON": core,
         "Documents": json,
         "Compression": ["CCompression", "CZlib", "Synchronization"],
-        "Search": json.union(["GrepvineDocuments", "GrepvineCompression"]),
+        "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors"]),
         "Storage": core.union(system),
         "Transport": json.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.

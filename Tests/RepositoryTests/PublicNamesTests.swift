@@ -26,7 +26,7 @@ struct PublicNamesTests {
 
     /// The public top-level names of the client's modules. Add one only if applications need it.
     private static let clientNames = """
-        GrepEvent GrepFilter GrepHit GrepQuery GrepStream GrepSummary
+        GrepEncodings GrepEvent GrepFilter GrepHit GrepQuery GrepStream GrepSummary
         GrepvineAddress GrepvineClient GrepvineClientConfiguration GrepvineCredentials
         GrepvineFailure GrepvineMember GrepvineSecretKey GrepvineTLSConfiguration withClient
         GrepvineBatchResult GrepvineCondition GrepvineConsistency GrepvineContentType

@@ -14,10 +14,10 @@ struct DecodingTests {
     private static func fixture(_ values: [[UInt8]]) -> SearchFixture {
         let fixture = SearchFixture(segmentSize: 1 << 20)
         for (number, value) in values.enumerated() { fixture.set(Key("k\(100 + number)"), value) }
-        // Only a full segment is certain to be indexed.
+        // A segment is indexed once it is large enough and has been idle for a while.
         fixture.set("filler", [UInt8](repeating: 32, count: 1 << 19))
         fixture.delete("filler")
-        fixture.indexAll()
+        for _ in 0..<6 { fixture.indexAll() }
         #expect(fixture.attached > 0)
         return fixture
     }
@@ -113,6 +113,49 @@ struct DecodingTests {
         }
         let others = try Self.hit("ada@", in: value) { $0.options.inverted = true }
         #expect(others?.lines.map(\.number) == [1, 3])
+    }
+
+    @Test("base64 is decoded when it is wrapped, escaped twice, or like text at a wrong offset")
+    func awkwardBase64() throws {
+        let stream = ValueEncoding.zlib.encode((0..<200).map(String.init).joined() + Self.letter)
+        let run = String(decoding: ValueEncoding.base64.encode(stream), as: UTF8.self)
+        let zeros = String(repeating: "\0", count: 16)
+        for value in [
+            Array("body: ".utf8) + ValueEncoding.mime.encode(stream),
+            Array("\"\(run.replacing("/", with: #"\\\/"#))\"".utf8),
+            Array("v1_".utf8) + ValueEncoding.base64.encode(zeros + Self.letter),
+        ] {
+            let hit = try Self.hit("ada@|^$", in: value)
+            #expect(hit?.lines.map(\.number) == [1] && hit?.encodings.isUnreadable == false)
+        }
+    }
+
+    @Test(
+        "a long name is not taken for base64",
+        arguments: ["ResourceNotFoundException", "PyUnicode_CompareWithASCIIString"])
+    func identifiers(_ name: String) {
+        #expect(Array("see \(name).".utf8).withUnsafeBytes(ValueForms.init(of:)) == .plain)
+    }
+
+    @Test("a long stream that breaks off is searched, whatever its offset and its alphabet")
+    func lateStream() throws {
+        var random = SeededGenerator(seed: 1)
+        let text =
+            Array(Self.letter.utf8)
+            + (0..<4000).map { _ in UInt8.random(in: 128...255, using: &random) }
+        let value = [UInt8](repeating: 0, count: 539) + ValueEncoding.gzip.encode(text).dropLast(99)
+        #expect(try Self.hit("ada@", in: value)?.encodings == [.gzip, .damaged])
+    }
+
+    @Test("text beside a stream follows the stream's content, and has all layers to itself")
+    func surroundings() {
+        let note = String(repeating: " note", count: 30) + " "
+        let value =
+            ValueEncoding.zstdOfGzip.encode("page") + note.utf8
+            + ValueEncoding.base64OfZlib.encode(note)
+        let decoded = value.withUnsafeBytes { DecodedValue($0) }
+        #expect(String(decoding: decoded.text, as: UTF8.self) == "page\n" + note + note)
+        #expect(decoded.failures.isEmpty)
     }
 
     @Test("a value that replaces a searched one in place is probed again")

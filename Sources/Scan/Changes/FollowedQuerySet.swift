@@ -19,6 +19,9 @@ struct FollowedQuerySet {
     /// The size above which a collection is left to the jobs, because the shared pass cannot be
     /// interrupted.
     private static let maxFilteredBytes = 8 << 20
+    /// The bytes that the shared pass may still decode. It cannot be interrupted, so it leaves
+    /// further values to the jobs.
+    private var decodingBudget = 0
 
     /// The number of distinct queries.
     var count: Int { queries.count }
@@ -93,6 +96,7 @@ struct FollowedQuerySet {
     private mutating func findCandidates(
         in task: ChangeMatchTask, _ found: (Int, Int, GrepEncodings?) -> Void
     ) {
+        decodingBudget = Self.maxFilteredBytes
         var isPlain = task.documents.map(\.isCopiedString)
         let decodes = !patterns.decoding.isEmpty
         task.copies.withUnsafeBytes { copies in
@@ -121,8 +125,12 @@ struct FollowedQuerySet {
         inString value: UnsafeRawBufferPointer, _ found: (Int, GrepEncodings?) -> Void
     ) {
         var matching = patterns.candidates(inSpellingsOf: value)
-        if !patterns.decoding.isEmpty, ValueForms(of: value) == .encoded {
+        let isEncoded = !patterns.decoding.isEmpty && ValueForms(of: value) == .encoded
+        if isEncoded, decodingBudget <= 0 {
+            matching.formUnion(patterns.decoding)
+        } else if isEncoded {
             let decoded = DecodedValue(value)
+            decodingBudget -= decoded.size
             matching.formUnion(candidates(inDecoded: decoded.textToIndex))
             if !decoded.failures.isEmpty {
                 for member in patterns.decoding.subtracting(matching).sorted() {
@@ -135,13 +143,12 @@ struct FollowedQuerySet {
 
     private mutating func candidates(inCollection parts: [RecordView]) -> Set<Int> {
         var matching = Set(patterns.candidates(inEscaped: parts.map { $0.value }))
-        var bytes = 0
         for part in parts where !patterns.decoding.isSubset(of: matching) {
             guard part.valueForms != .plain else { continue }
+            guard decodingBudget > 0 else { return matching.union(patterns.decoding) }
             let (text, isComplete) = part.textToIndex()
-            bytes += text.count
-            let isFiltered = isComplete && bytes <= Self.maxFilteredBytes
-            matching.formUnion(isFiltered ? candidates(inDecoded: text) : patterns.decoding)
+            decodingBudget -= isComplete ? text.count : decodingBudget
+            matching.formUnion(isComplete ? candidates(inDecoded: text) : patterns.decoding)
         }
         return matching
     }

@@ -1,11 +1,11 @@
+import CVectors
+
 /// A run of base64 that decodes to a compressed stream or to something like text.
 ///
 /// Both alphabets are accepted, with or without padding. A run continues across the JSON escapes of
 /// its own characters, and across the line breaks of MIME.
 struct Base64Run {
     private let start: Int
-    /// Whether a line feed may be part of the run.
-    private let spansLines: Bool
 
     /// The number of consecutive characters that a whole value needs, and a run within a line.
     static let (minWholeLength, minInlineLength) = (16, 24)
@@ -25,30 +25,31 @@ struct Base64Run {
     static func leading(_ bytes: UnsafeRawBufferPointer, hasStream: (Base64Run) -> Bool)
         -> Base64Run?
     {
-        guard bytes.count >= minWholeLength, unsafe members(bytes, 0) == 0xffff,
+        guard bytes.count >= minWholeLength,
+            unsafe grepvine_lanes_of_base64(bytes.address(0)) == 0xffff,
             unsafe candidate(
                 in: bytes.part(0..<min(bytes.count, sampleSize)), from: 0, minWholeLength) != nil
         else { return nil }
-        let run = Base64Run(start: 0, spansLines: true)
-        return unsafe run.isPlausible(in: bytes, hasStream) ? run : nil
+        return unsafe aligned(near: 0, in: bytes, hasStream)
     }
 
-    /// Returns the first run within a line that starts at or after `offset`.
+    /// Returns the first run that starts at or after `offset`.
     static func first(
         in bytes: UnsafeRawBufferPointer, from offset: Int, hasStream: (Base64Run) -> Bool
     ) -> Base64Run? {
         var offset = offset
         while let range = unsafe candidate(in: bytes, from: offset, minInlineLength) {
             let start = unsafe start(before: range.lowerBound, from: offset, in: bytes)
-            // A prefix, such as a serialiser's length byte, may look like base64 too.
-            for shift in 0..<4 {
-                let run = Base64Run(start: start + shift, spansLines: false)
-                if unsafe run.isPlausible(in: bytes, hasStream) { return run }
-            }
             offset = range.upperBound
-            // The rest of a run with escapes has been judged with its start.
-            if offset < bytes.count, unsafe bytes[offset] == UInt8(ascii: "\\") {
-                let run = Base64Run(start: start, spansLines: false)
+            let mayContinue =
+                unsafe offset < bytes.count && (bytes[offset] == 0x5c || bytes[offset] <= 13)
+            if start == range.lowerBound, !mayContinue, unsafe isIdentifier(bytes.part(range)) {
+                continue
+            }
+            if let run = unsafe aligned(near: start, in: bytes, hasStream) { return run }
+            // The rest of a run with escapes or line breaks has been judged with its start.
+            if mayContinue {
+                let run = Base64Run(start: start)
                 offset = unsafe max(offset, run.read(bytes) { _ in true })
             }
         }
@@ -61,39 +62,60 @@ struct Base64Run {
         -> Range<Int>?
     {
         guard bytes.count - offset >= minLength else { return nil }
-        var start = offset
-        for index in stride(from: offset, through: bytes.count, by: 16) {
+        var (start, index) = (offset, offset)
+        let size = bytes.count
+        while index <= size {
+            defer { index &+= 16 }
             // The final block overlaps the one before it.
-            let block = min(index, bytes.count - 16)
-            let others = unsafe ~UInt16(
-                truncatingIfNeeded: members(bytes, block) &>> (index - block))
+            let block = min(index, size &- 16)
+            let members = unsafe UInt32(grepvine_lanes_of_base64(bytes.address(block)))
+            let others = ~(members &>> (index &- block)) & 0xffff
             guard others != 0 else { continue }
-            let end = index + others.trailingZeroBitCount
-            if end - start >= minLength, unsafe hasBothCases(bytes, start..<end) {
+            let end = index &+ others.trailingZeroBitCount
+            if end &- start >= minLength, unsafe count("A", "Z", bytes.part(start..<end)) > 0,
+                unsafe count("a", "z", bytes.part(start..<end)) > 0
+            {
                 return start..<end
             }
-            start = index + 16 - others.leadingZeroBitCount
+            start = index &+ 32 &- others.leadingZeroBitCount
         }
         return nil
     }
 
-    @inline(__always)
-    private static func members(_ bytes: UnsafeRawBufferPointer, _ index: Int) -> UInt32 {
-        let vector = unsafe bytes.vector(at: index)
-        let letters = ((vector | 0x20) &- 0x61) .< 26
-        let slashOrDigits = (vector &- 0x2f) .< 11
-        let signs = (vector .== 0x2b) .| (vector .== 0x2d) .| (vector .== 0x5f)
-        return (letters .| slashOrDigits .| signs).bits
+    /// Returns whether a whole run is a name such as `ResourceNotFoundException`: it is short, has
+    /// few capitals, and decodes neither to text nor to a zlib header.
+    private static func isIdentifier(_ run: UnsafeRawBufferPointer) -> Bool {
+        guard run.count < 96, unsafe count("A", "Z", run) * 4 < run.count,
+            unsafe run[0] != UInt8(ascii: "e") || run[1] >= UInt8(ascii: "a")
+        else { return false }
+        return (0..<4).allSatisfy { shift in
+            // Text has no control characters, and each byte from 0x80 to 0xbf follows a high one.
+            var (last, length) = (UInt8(0), 0)
+            _ = unsafe Base64Run(start: shift).read(run) { byte in
+                let continues = UTF8.isContinuation(byte)
+                guard byte < 0x80 ? byte.isPrintable : !continues || last >= 0x80,
+                    last < 0xc0 || continues
+                else { return false }
+                (last, length) = (byte, length + 1)
+                return length < 12
+            }
+            return length < 12
+        }
     }
 
-    private static func hasBothCases(_ bytes: UnsafeRawBufferPointer, _ range: Range<Int>) -> Bool {
-        func has(_ firstLetter: UInt8) -> Bool {
-            stride(from: range.lowerBound, to: range.upperBound, by: 16).contains {
-                unsafe !((bytes.vector(at: min($0, range.upperBound - 16)) &- firstLetter) .< 26)
-                    .isEmpty
-            }
+    /// Counts the characters from `low` to `high` in a run of at least 16.
+    @inline(never)
+    private static func count(
+        _ low: Unicode.Scalar, _ high: Unicode.Scalar, _ run: UnsafeRawBufferPointer
+    ) -> Int {
+        var count = 0
+        for index in stride(from: 0, to: run.count, by: 16) {
+            let block = min(index, run.count - 16)
+            let lanes = unsafe grepvine_lanes_between(
+                run.address(block), UInt8(ascii: low), UInt8(ascii: high))
+            count += (lanes &>> (index - block)).nonzeroBitCount
         }
-        return has(UInt8(ascii: "A")) && has(UInt8(ascii: "a"))
+        return count
     }
 
     /// Extends a run backwards over escaped characters, and excludes the end of any other escape.
@@ -102,7 +124,7 @@ struct Base64Run {
     {
         var start = index
         while start > lowest {
-            if let escape = unsafe JSONEscapes.escape(in: bytes, at: start - 1) {
+            if let escape = unsafe escape(in: bytes, at: start - 1) {
                 guard digits[Int(min(escape.scalar, 255))] != invalid else { return escape.end }
             } else if unsafe digits[Int(bytes[start - 1])] == invalid {
                 break
@@ -112,10 +134,32 @@ struct Base64Run {
         return start
     }
 
-    /// - Parameter hasStream: Decides about a run that shows no text, but a possible header.
-    private func isPlausible(in bytes: UnsafeRawBufferPointer, _ hasStream: (Base64Run) -> Bool)
-        -> Bool
+    /// Returns the escape sequence at `index`, which may have been escaped a second time.
+    private static func escape(in bytes: UnsafeRawBufferPointer, at index: Int) -> JSONEscapes
+        .Escape?
     {
+        let backslashes = unsafe bytes[index...].prefix(3).prefix { $0 == 0x5c }.count
+        return backslashes == 0
+            ? nil : unsafe JSONEscapes.escape(in: bytes, at: index + backslashes - 1)
+    }
+
+    /// Returns the most plausible of the four runs from `start` on. A prefix, such as a
+    /// serialiser's length byte, may look like base64 too.
+    ///
+    /// - Parameter hasStream: Decides about a run that shows a possible header.
+    private static func aligned(
+        near start: Int, in bytes: UnsafeRawBufferPointer, _ hasStream: (Base64Run) -> Bool
+    ) -> Base64Run? {
+        var best: (run: Base64Run?, score: Int) = (nil, 0)
+        for shift in 0..<4 where best.score < .max {
+            let run = Base64Run(start: start + shift)
+            let score = unsafe run.score(in: bytes, hasStream)
+            if score - best.score >= minTextScore { best = (run, score) }
+        }
+        return best.run
+    }
+
+    private func score(in bytes: UnsafeRawBufferPointer, _ hasStream: (Base64Run) -> Bool) -> Int {
         unsafe withUnsafeTemporaryAllocation(byteCount: Self.sampleSize, alignment: 1) { buffer in
             var count = 0
             _ = unsafe read(bytes) {
@@ -124,8 +168,13 @@ struct Base64Run {
                 return count < Self.sampleSize
             }
             let sample = unsafe UnsafeRawBufferPointer(rebasing: buffer[..<count])
-            return unsafe count >= 12
-                && (sample.containsText || StreamHeader.exists(in: sample) && hasStream(self))
+            guard count >= 12 else { return 0 }
+            // A short run has no room for a library's header before its stream.
+            let hasHeader =
+                unsafe count < 48
+                ? StreamHeader.first(in: sample, 0..<1) != nil : StreamHeader.exists(in: sample)
+            return unsafe hasHeader && hasStream(self)
+                ? .max : sample.textScore
         }
     }
 
@@ -147,7 +196,7 @@ struct Base64Run {
         var (index, column, bits, bitCount) = (start, 0, 0, 0)
         while index < bytes.count {
             var (scalar, next) = unsafe (UInt32(bytes[index]), index + 1)
-            if scalar == 0x5c, let escape = unsafe JSONEscapes.escape(in: bytes, at: index) {
+            if scalar == 0x5c, let escape = unsafe Self.escape(in: bytes, at: index) {
                 (scalar, next) = escape
             }
             let digit = digits[Int(min(scalar, 255))]
@@ -158,8 +207,7 @@ struct Base64Run {
                     guard emit(UInt8(truncatingIfNeeded: bits &>> bitCount)) else { break }
                 }
             } else {
-                guard scalar == 10 || scalar == 13, spansLines || next > index + 1,
-                    column == 60 || column == 64 || column == 76
+                guard scalar == 10 || scalar == 13, column == 60 || column == 64 || column == 76
                 else { break }
                 if scalar == 10 { column = 0 }
             }

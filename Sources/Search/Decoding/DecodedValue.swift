@@ -8,13 +8,15 @@ package struct DecodedValue {
         var text: DecodedText
         /// Whether the next layer comes from streams in this one.
         var isCompressed = false
-        /// The same lines with their runs of base64 decoded once, twice, and so on.
+        /// The layer's lines with their runs of base64 decoded once, twice, and so on.
         var expansions: [DecodedText] = []
     }
 
     /// The maximum number of bytes that the streams of one value may yield.
     package static let maxBytes = 16 << 20
     private static let maxDepth = 3
+    /// Text beside a stream is part of the decoded text if it is longer than a library's header.
+    private static let maxHeaderBytes = 128
 
     /// The layers, starting with the stored bytes.
     private(set) var layers: [Layer] = []
@@ -40,7 +42,7 @@ package struct DecodedValue {
     package var failures: GrepEncodings { decoder.failures }
 
     /// The number of bytes that decoding has produced.
-    package var size: Int { contents.reduce(0) { $0 + $1.count } }
+    package var size: Int { max(decoder.work, contents.reduce(0) { $0 + $1.count }) }
 
     /// The decoded text, with base64 within lines decoded and JSON escapes kept.
     package var text: [UInt8] { innermost.bytes }
@@ -85,30 +87,31 @@ package struct DecodedValue {
         var (copied, scanned) = (0, 0)
         unsafe text.bytes.withUnsafeBytes { bytes in
             for column in columns {
-                for piece in unsafe decoder.unwrap(bytes.part(column), depth: depth) {
+                let pieces = unsafe decoder.unwrap(bytes.part(column), depth: depth)
+                let gaps = Self.gaps(in: column, between: pieces)
+                // Nothing has been removed from the text outside the columns.
+                runs += unsafe decoder.runs(
+                    in: bytes, scanned..<column.lowerBound, depth: Self.maxDepth)
+                for gap in gaps { runs += unsafe decoder.runs(in: bytes, gap, depth: depth) }
+                scanned = column.upperBound
+                for piece in pieces {
                     // A second stream of the same column starts a new line.
                     inner.bytes +=
                         copied > column.lowerBound ? [10] : text.bytes[copied..<column.lowerBound]
-                    places.append(inner.bytes.count..<inner.bytes.count + piece.content.count)
-                    if inner.bytes.isEmpty {
-                        inner.bytes = piece.content
-                    } else {
-                        inner.bytes += piece.content
-                    }
-                    inner.encodings.formUnion(piece.encodings)
+                    places.append(inner.append(piece))
                     if piece.encodings != .base64 { layer.isCompressed = true }
                     contents.append(piece.content)
-                    runs += unsafe decoder.runs(
-                        in: bytes, scanned..<column.lowerBound + piece.range.lowerBound,
-                        depth: depth)
-                    (copied, scanned) = (
-                        column.upperBound, column.lowerBound + piece.range.upperBound
-                    )
+                    copied = column.upperBound
+                }
+                guard !pieces.isEmpty, gaps.contains(where: { $0.count > Self.maxHeaderBytes })
+                else { continue }
+                for gap in gaps where unsafe bytes.part(gap).textScore >= minTextScore {
+                    inner.bytes += [10] + text.bytes[gap]
                 }
             }
-            runs += unsafe decoder.runs(in: bytes, scanned..<bytes.count, depth: depth)
+            runs += unsafe decoder.runs(in: bytes, scanned..<bytes.count, depth: Self.maxDepth)
         }
-        layer.expansions = expansions(of: text, runs, depth: depth)
+        layer.expansions = expansions(of: text, runs)
         layers.append(layer)
         guard !places.isEmpty else { return nil }
         if copied < text.bytes.count { inner.bytes += text.bytes[copied...] }
@@ -116,26 +119,42 @@ package struct DecodedValue {
         return inner
     }
 
+    /// Returns the parts of a column that its pieces do not cover.
+    private static func gaps(in column: Range<Int>, between pieces: [ValueDecoder.Piece]) -> [Range<
+        Int
+    >] {
+        var (gaps, start) = ([Range<Int>](), column.lowerBound)
+        for piece in pieces {
+            let end = column.lowerBound + piece.range.lowerBound
+            if start < end { gaps.append(start..<end) }
+            start = end + piece.range.count
+        }
+        if start < column.upperBound { gaps.append(start..<column.upperBound) }
+        return gaps
+    }
+
     /// Returns a text with its runs replaced, then with the runs within those, and so on.
-    private mutating func expansions(of text: DecodedText, _ runs: [ValueDecoder.Piece], depth: Int)
+    private mutating func expansions(of text: DecodedText, _ runs: [ValueDecoder.Piece])
         -> [DecodedText]
     {
         guard !runs.isEmpty else { return [] }
         contents += runs.map(\.content)
         var places: [Range<Int>] = []
-        let bytes = text.bytes.replacing(runs) { output, content in
+        let bytes = text.bytes.replacing(runs) { output, run in
             let start = output.count
-            for byte in content {
+            for byte in run.content {
                 if byte == 10 { output += [UInt8].lineFeedSymbol } else { output.append(byte) }
             }
             places.append(start..<output.count)
+            // The further lines of a wrapped run remain as empty lines.
+            output += text.bytes[run.range].filter { $0 == 10 }
         }
         let expanded = DecodedText(
             bytes: bytes, encodings: runs.reduce(text.encodings) { $0.union($1.encodings) })
         let inner = unsafe bytes.withUnsafeBytes { bytes in
-            places.flatMap { unsafe decoder.runs(in: bytes, $0, depth: depth - 1) }
+            zip(places, runs).flatMap { unsafe decoder.runs(in: bytes, $0, depth: $1.depth) }
         }
-        return [expanded] + expansions(of: expanded, inner, depth: depth - 1)
+        return [expanded] + expansions(of: expanded, inner)
     }
 }
 
@@ -146,6 +165,13 @@ package struct DecodedText {
 }
 
 extension DecodedText {
+    /// Appends the content of a piece, and returns its place.
+    fileprivate mutating func append(_ piece: ValueDecoder.Piece) -> Range<Int> {
+        if bytes.isEmpty { bytes = piece.content } else { bytes += piece.content }
+        encodings.formUnion(piece.encodings)
+        return bytes.count - piece.content.count..<bytes.count
+    }
+
     init(copying text: UnsafeRawBufferPointer, encodings: GrepEncodings = []) {
         self.init(
             bytes: unsafe Array(text.assumingMemoryBound(to: UInt8.self)), encodings: encodings)

@@ -10,8 +10,11 @@ extension LineMatcher {
     package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
         var chosen = (text: value.layers[value.layers.count - 1].text, isMatch: false)
         for layer in value.layers.reversed() where !layer.isCompressed || !query.options.inverted {
+            let expansions = layer.expansions.filter {
+                unsafe $0.bytes.withUnsafeBytes { unsafe hasMatchingLine($0) || respell($0) != nil }
+            }
             var text =
-                unsafe layer.text.bytes.withUnsafeBytes { unsafe respell($0, layer.expansions) }
+                unsafe layer.text.bytes.withUnsafeBytes { unsafe respell($0, expansions) }
                 ?? layer.text
             guard unsafe text.bytes.withUnsafeBytes({ unsafe hasMatchingLine($0) }) else {
                 continue
@@ -44,7 +47,9 @@ extension LineMatcher {
                     let other = unsafe $0.part(
                         offsets[index]..<$0.lineFeed(from: offsets[index], to: $0.count))
                     offsets[index] += other.count + 1
-                    guard spelling == nil, unsafe !other.elementsEqual(line) else { return }
+                    guard spelling == nil, other.count > 0, unsafe !other.elementsEqual(line) else {
+                        return
+                    }
                     spelling =
                         unsafe hasMatchingLine(other)
                         ? DecodedText(copying: other) : unescapedMatch(other)

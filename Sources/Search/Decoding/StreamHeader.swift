@@ -1,3 +1,4 @@
+import CVectors
 import GrepvineCompression
 import GrepvineDistCore
 
@@ -19,7 +20,11 @@ struct StreamHeader {
         let end = min(range.upperBound, bytes.count - 7)
         var index = range.lowerBound
         while index < end {
-            var lanes: UInt32 = index + 17 <= bytes.count ? unsafe magicLanes(bytes, index) : 0xffff
+            // The final block overlaps the one before it.
+            let block = min(index, bytes.count &- 17)
+            var lanes =
+                block < 0
+                ? 0xffff : unsafe grepvine_lanes_of_magic(bytes.address(block)) &>> (index &- block)
             if index == 0 { lanes |= 1 }
             while lanes != 0, index + lanes.trailingZeroBitCount < end {
                 if let header = unsafe header(in: bytes, at: index + lanes.trailingZeroBitCount),
@@ -34,18 +39,7 @@ struct StreamHeader {
         return nil
     }
 
-    /// Returns a superset of the 16 offsets at which some magic bytes start, as bits.
-    @inline(__always)
-    private static func magicLanes(_ bytes: UnsafeRawBufferPointer, _ index: Int) -> UInt32 {
-        let (first, second) = unsafe (bytes.vector(at: index), bytes.vector(at: index + 1))
-        let isUnusual = ((second &- 32) .> 94) .| (second .== 0x5e)
-        let zlibOrZstd = ((first .== 0x78) .| (first .== 0x28)) .& isUnusual
-        let bzip2 = (first .== 0x42) .& (second .== 0x5a)
-        let others = (first .== 0x1f) .| (first .== 0x04) .| (first .== 0xfd)
-        let all = zlibOrZstd .| bzip2 .| others
-        return all.isEmpty ? 0 : all.bits
-    }
-
+    @inline(never)
     private static func header(in bytes: UnsafeRawBufferPointer, at offset: Int) -> StreamHeader? {
         func header(_ format: CompressionFormat?, _ encoding: GrepEncodings, bits: Int) -> Self {
             Self(offset: offset, format: format, encoding: encoding, bits: bits)
@@ -100,7 +94,7 @@ struct StreamHeader {
     }
 
     /// Returns whether a stream that did not end properly is nevertheless real. The evidence must
-    /// be such that about one in 2^30 random values gives it.
+    /// amount to an estimated 32 bits.
     func isConfirmed(by stream: DecompressedStream, in bytes: UnsafeRawBufferPointer) -> Bool {
         // Repetitions cost a decoder of random bits little, so each byte value counts once.
         let variety = Set(stream.output.prefix(1024)).reduce(0) { $0 + ($1.isPrintable ? 1 : -2) }
@@ -111,7 +105,9 @@ struct StreamHeader {
             let ofBlock = blockType == 1 || stream.output.isEmpty ? 0 : 18
             evidence = max(evidence, blockType == 0 ? 0 : stream.consumed / 16) + ofBlock
         } else if stream.end == .truncated || !stream.output.isEmpty {
-            evidence += format == .gzip ? 2 : 8
+            // Input alone proves nothing: the extra field of a gzip header may hold any bytes.
+            let decoded = bits > 16 ? min(stream.consumed, stream.output.count) : 0
+            evidence += (format == .gzip ? 2 : 8) + decoded / 64
         }
         // A later offset is one of more places where chance can strike.
         let places = Int.bitWidth - (offset / 8).leadingZeroBitCount

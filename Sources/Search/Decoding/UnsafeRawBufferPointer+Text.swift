@@ -1,3 +1,8 @@
+import CVectors
+
+/// The `textScore` from which bytes are taken to contain text.
+let minTextScore = 24
+
 /// Tests that tell text from random bytes.
 extension UnsafeRawBufferPointer {
     /// Returns a part of the buffer, with offsets that start at zero.
@@ -6,12 +11,17 @@ extension UnsafeRawBufferPointer {
         unsafe UnsafeRawBufferPointer(rebasing: self[range])
     }
 
+    /// Returns the address of a byte, which must lie inside the buffer.
+    @inline(__always)
+    func address(_ index: Int) -> UnsafeRawPointer { unsafe baseAddress.unsafelyUnwrapped + index }
+
     /// Returns whether the scalars that start in `range` are valid UTF-8 and not ASCII controls,
     /// other than tabs and line endings.
     func isText(_ range: Range<Int>) -> Bool {
         var index = range.lowerBound
         while index < range.upperBound {
-            if index + 16 <= count, unsafe ((vector(at: index) &- 32) .> 94).isEmpty {
+            if index + 16 <= count, unsafe grepvine_lanes_between(address(index), 32, 126) == 0xffff
+            {
                 index += 16
             } else if unsafe self[index].isPrintable {
                 index += 1
@@ -24,11 +34,12 @@ extension UnsafeRawBufferPointer {
         return true
     }
 
-    /// Whether some stretch is much more likely to be text or a serialised object than random. The
-    /// score approximates the logarithm of that ratio, in bits.
-    var containsText: Bool {
-        var (index, score) = (0, 0)
-        while index < count, score < 24 {
+    /// How much more likely the best stretch is to be text or a serialised object than random, in
+    /// bits. It is `Int.max` if all bytes are text.
+    var textScore: Int {
+        if unsafe isText(0..<count) { return .max }
+        var (index, score, best) = (0, 0, 0)
+        while index < count {
             let byte = unsafe self[index]
             if byte >= 0xc2, let (_, length) = unsafe UTF8Decoding.scalar(in: self, at: index) {
                 (index, score) = (index + length, score + (length == 2 ? 1 : 3))
@@ -38,8 +49,9 @@ extension UnsafeRawBufferPointer {
                     index + 1, Swift.max(0, score + (isCommon ? 2 : byte.isPrintable ? 1 : -3))
                 )
             }
+            best = Swift.max(best, score)
         }
-        return unsafe score >= 24 || isText(0..<count)
+        return best
     }
 }
 

@@ -8,12 +8,16 @@ struct ValueDecoder {
         var range: Range<Int>
         var content: [UInt8]
         var encodings: GrepEncodings
+        /// For a run of base64, the number of layers that may be removed from its content.
+        var depth = 0
     }
 
     /// The reasons why a part of the value could not be decoded.
     private(set) var failures: GrepEncodings = []
     /// The number of bytes that may still be produced.
-    private(set) var budget: Int
+    private var budget: Int
+    /// The number of bytes that decompressors have produced, including failed attempts.
+    private(set) var work = 0
     /// The number of bytes that may still be read by decompressors, which bounds failed attempts.
     private var inputBudget: Int
 
@@ -33,7 +37,9 @@ struct ValueDecoder {
             return unsafe streams(in: bytes, depth: depth)
         }
         let (content, range) = unsafe run.decode(in: bytes)
-        guard unsafe bytes[range.upperBound...].allSatisfy({ $0 == 10 || $0 == 13 }) else {
+        guard range.lowerBound == 0,
+            unsafe bytes[range.upperBound...].allSatisfy({ $0 == 10 || $0 == 13 })
+        else {
             return unsafe streams(in: bytes, depth: depth)
         }
         return allows(depth)
@@ -83,9 +89,10 @@ struct ValueDecoder {
                 let inner = unsafe content.withUnsafeBytes { unsafe streams(in: $0, depth: depth) }
                 if inner.isEmpty { break }
                 for piece in inner { encodings.formUnion(piece.encodings) }
-                content = content.replacing(inner) { $0 += $1 }
+                content = content.replacing(inner) { $0 += $1.content }
             }
-            pieces.append(Piece(range: range, content: content, encodings: encodings))
+            pieces.append(
+                Piece(range: range, content: content, encodings: encodings, depth: depth - 1))
         }
         return pieces
     }
@@ -97,6 +104,7 @@ struct ValueDecoder {
         let pieces = unsafe run.decode(in: bytes).content.withUnsafeBytes {
             unsafe trial.streams(in: $0, depth: 1)
         }
+        work = trial.work
         inputBudget = trial.inputBudget - (Self.trialBytes - trial.budget)
         return !pieces.isEmpty || !trial.failures.isEmpty
     }
@@ -118,6 +126,7 @@ struct ValueDecoder {
         let stream = unsafe DecompressedStream(
             bytes.part(header.offset..<bytes.count), format, limit: budget)
         budget -= stream.output.count
+        work += stream.output.count
         inputBudget -= stream.consumed + Self.attemptCost
         if stream.end != .complete {
             guard unsafe stream.end == .limitReached || header.isConfirmed(by: stream, in: bytes)
@@ -132,13 +141,15 @@ struct ValueDecoder {
 
 extension [UInt8] {
     /// Returns a copy in which `append` writes each piece's content in place of its range.
-    func replacing(_ pieces: [ValueDecoder.Piece], by append: (inout [UInt8], [UInt8]) -> Void)
+    func replacing(
+        _ pieces: [ValueDecoder.Piece], by append: (inout [UInt8], ValueDecoder.Piece) -> Void
+    )
         -> [UInt8]
     {
         var (output, copied) = ([UInt8](), 0)
         for piece in pieces {
             output += self[copied..<piece.range.lowerBound]
-            append(&output, piece.content)
+            append(&output, piece)
             copied = piece.range.upperBound
         }
         output += self[copied...]

@@ -1,6 +1,7 @@
 import GrepvineJSON
 import Testing
 
+@testable import GrepvineHTTP
 @testable import NodeTestSupport
 
 @Suite("Encoded values over Redis, HTTP and MCP")

@@ -141,7 +141,7 @@ private struct LineWriter: ~Copyable {
         writer.writeArray(count: 3)
         writer.write(1)
         writer.writeArray(count: 1)
-        writer.writeArray(count: 6)
+        writer.writeArray(count: 7)
         writer.write(Key("k"))
         writer.write(MessageCorpus.version)
         writer.write(1)
@@ -149,6 +149,7 @@ private struct LineWriter: ~Copyable {
         let flags = UInt8((matches.count / 2) << 2 | 3)
         writer.write(binary: [1, 0, 3, flags] + matches + Array("abc".utf8))
         writer.writeNil()
+        writer.write(0)
         writer.writeNil()
     }
 }

@@ -23,6 +23,8 @@ struct FileGrep {
     /// write.
     private static let flushInterval: Int64 = 100_000_000
     private static let maxDecompressedBytes = 1 << 30
+    /// The size of the largest text in which escapes and base64 are decoded, which takes copies.
+    private static let maxDecodedBytes = 256 << 20
     /// The first bytes of gzip, zstd, LZ4, xz and bzip2 files.
     private static let signatures: [[UInt8]] = [
         [0x1f, 0x8b], [0x28, 0xb5], [0x04, 0x22], [0xfd, 0x37], [0x42, 0x5a, 0x68],
@@ -108,10 +110,10 @@ struct FileGrep {
     ) {
         var encodings = encodings
         defer { if encodings.isUnreadable { reportUnreadable(entry, encodings) } }
+        let hasForms = request.query.decodesValues && ValueForms(of: text) != .plain
+        let decodes = hasForms && text.count <= Self.maxDecodedBytes
+        if hasForms, !decodes { encodings.insert(.oversized) }
         if encodings.isUnreadable, request.query.output == .keysWithoutMatch { return }
-        let decodes =
-            request.query.decodesValues && text.count <= DecodedValue.maxBytes
-            && ValueForms(of: text) != .plain
         if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold {
             searchStreaming(entry, text, encodings)
         } else if var hit = decodes ? searchDecoding(entry, text) : search(entry, text) {

@@ -1,0 +1,36 @@
+// Tests of 16 bytes at once. Each returns one bit for each byte, the first byte in the lowest.
+// Swift 6.3 compiles the same comparisons of ranges to scalar code.
+#include <stdint.h>
+
+typedef uint8_t grepvine_bytes __attribute__((ext_vector_type(16), aligned(1), may_alias));
+typedef int8_t grepvine_mask __attribute__((ext_vector_type(16)));
+
+static inline uint16_t grepvine_mask_bits(grepvine_mask mask) {
+    typedef _Bool bits __attribute__((ext_vector_type(16)));
+    return __builtin_bit_cast(uint16_t, __builtin_convertvector(mask, bits));
+}
+
+// The bytes from `low` to `high`.
+static inline uint16_t grepvine_lanes_between(const void *start, uint8_t low, uint8_t high) {
+    grepvine_bytes bytes = *(const grepvine_bytes *)start;
+    return grepvine_mask_bits((grepvine_mask)((bytes >= low) & (bytes <= high)));
+}
+
+// The characters of both base64 alphabets.
+static inline uint16_t grepvine_lanes_of_base64(const void *start) {
+    grepvine_bytes bytes = *(const grepvine_bytes *)start;
+    return grepvine_mask_bits((grepvine_mask)(
+        ((bytes | 0x20) - 'a' < 26) | (bytes - '/' < 11) | (bytes == '+') | (bytes == '-')
+        | (bytes == '_')));
+}
+
+// A superset of the bytes at which a stream of zlib, zstd, bzip2, gzip, LZ4 or xz starts. Reads 17
+// bytes.
+static inline uint16_t grepvine_lanes_of_magic(const void *start) {
+    grepvine_bytes first = *(const grepvine_bytes *)start;
+    grepvine_bytes second = *(const grepvine_bytes *)((const uint8_t *)start + 1);
+    return grepvine_mask_bits((grepvine_mask)(
+        (((first == 0x78) | (first == 0x28)) & ((second - 32 > 94) | (second == 0x5e)))
+        | ((first == 'B') & (second == 'Z')) | (first == 0x1f) | (first == 0x04)
+        | (first == 0xfd)));
+}
