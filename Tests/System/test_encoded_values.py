@@ -8,7 +8,7 @@ import zlib
 
 import pytest
 
-from harness import call
+from harness import Connection, call
 
 LINE = "to Zoë <zoe@example.org>"
 TEXT = f"{'an order at example.org, ' * 20}\n{LINE}\n".encode()
@@ -65,3 +65,16 @@ def test_an_unreadable_value_is_reported_and_does_not_stop_a_deletion(node):
     assert node.require("keys", "--consistency", "quorum").split() == ["archive", "visits:Zoë"]
     node.require("grep", "Zoë", "--keys", "--delete", "--yes")
     assert node.require("keys", "--consistency", "quorum").split() == ["archive"]
+
+
+def test_names_and_unreadable_values_outside_a_users_keys_stay_hidden(node):
+    for key in "archive", "visits:archive":
+        call(node.resp, "SET", key, lzma.compress(TEXT))
+    call(node.resp, "ACL", "SETUSER", "guest", "on", ">password", "%R~visits:*", "+@read")
+    node.require("await-sync")
+    with Connection(node.resp) as guest:
+        guest.call("AUTH", "guest", "password")
+        assert guest.call("GREP", "archive", "KEYNAMES", "FILES")[0] == [b"visits:archive"]
+        assert guest.call("GREP", "", "UNREADABLE")[0] == [b"visits:archive"]
+        hits, summary = guest.call("GREP", "example.org")
+        assert (hits, summary[summary.index(b"unreadable_values") + 1]) == ([], 1)
