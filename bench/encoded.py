@@ -37,11 +37,9 @@ def load(stack, server, documents):
 
 
 def start(stack, binary, documents, index="on"):
-    """Returns a node that holds the documents, and a function that lists a pattern's keys."""
+    """Returns a cluster with the documents, and a function that lists a pattern's keys."""
     cluster = comparison.start_nodes(stack, binary, 1, "--replicas", 1, "--grep-index", index)
     connection = load(stack, cluster.members[0], documents)
-    if index == "on":
-        comparison.await_indexes(cluster)
 
     def grep(pattern):
         keys, summary = connection.call("GREP", pattern, "FILES")
@@ -49,11 +47,13 @@ def start(stack, binary, documents, index="on"):
             raise Failure(f"the grep for {pattern} is incomplete: {summary}")
         return keys
 
-    return cluster.members[0], grep
+    return cluster, grep
 
 
-def index_costs(node):
+def index_costs(cluster):
     """Returns the index thread's CPU time and the index's size, for each stored MB it indexed."""
+    comparison.await_indexes(cluster)
+    node = cluster.members[0]
     nanoseconds = sum(
         int((task / "schedstat").read_text().split()[0])
         for task in pathlib.Path(f"/proc/{node.process.pid}/task").iterdir()
@@ -98,7 +98,8 @@ def measure_compressed(options, stack, goals, plain):
         valkey = stack.enter_context(Valkey()).add()
     load(stack, valkey, documents)
     client = stack.enter_context(redis.Redis(port=valkey.resp))
-    node, grep = start(stack, BINARY, documents)
+    cluster, grep = start(stack, BINARY, documents)
+    costs = index_costs(cluster)
     for pattern in RARE, UNSELECTIVE:
         search = re.compile(pattern.encode()).search
         expected = sorted(key.encode() for key, value in plain if search(value))
@@ -114,7 +115,7 @@ def measure_compressed(options, stack, goals, plain):
     comparison.print_table(
         f"{len(plain):,} documents, compressed from {before:.0f} MB to {after:.0f} MB",
         ["", "measured"],
-        [[name, f"{value:.2f}"] for name, value in (times | index_costs(node)).items()])
+        [[name, f"{value:.2f}"] for name, value in (times | costs).items()])
     rare, scanning, unselective, inflating = times.values()
     goals.at_least("rare literal: Valkey and Python / grep", scanning / rare, 100)
     goals.at_most("unselective pattern: grep / inflating", unselective / inflating, 1.5)
@@ -122,11 +123,12 @@ def measure_compressed(options, stack, goals, plain):
 
 def compare_builds(options, binaries, documents, index):
     """Returns rows of figures, each a dictionary by build."""
-    rows, greps = {}, {}
+    rows, clusters, greps = {}, {}, {}
     with contextlib.ExitStack() as stack:
         for build, binary in binaries:
-            node, greps[build] = start(stack, binary, documents, index)
-            for name, cost in index_costs(node).items() if index == "on" else []:
+            clusters[build], greps[build] = start(stack, binary, documents, index)
+        for build, cluster in clusters.items() if index == "on" else []:
+            for name, cost in index_costs(cluster).items():
                 rows.setdefault(name, {})[build] = cost
         for pattern in PLAIN_PATTERNS:
             rows[f"{pattern}, index {index}, ms"] = median_times(options.rounds, {
@@ -138,14 +140,14 @@ def measure_plain(options, goals, title, documents):
     binaries = list(comparison.builds(options).items())
     runs = [compare_builds(options, order, documents, "on")
             | compare_builds(options, order, documents, "off")
-            for order in (binaries, binaries[::-1])]
+            for order in 2 * [binaries, binaries[::-1]]]
     rows = []
     for name in runs[0]:
-        new, old = (min(run[name][build] for run in runs) for build, _ in binaries)
+        new, old = (statistics.median(run[name][build] for run in runs) for build, _ in binaries)
         rows.append([name, f"{new:.2f}", f"{old:.2f}", f"{new / old:.2f}"])
         if "kB" not in name:
             goals.at_most(f"{title}: {name} / old", new / old, 1.1)
-    comparison.print_table(f"{len(documents):,} plain {title}, the better of two nodes",
+    comparison.print_table(f"{len(documents):,} plain {title}, the median of four nodes",
                            ["", "grepvine", "old", "ratio"], rows)
 
 

@@ -14,9 +14,10 @@ struct DecodingTests {
     private static func fixture(_ values: [[UInt8]]) -> SearchFixture {
         let fixture = SearchFixture(segmentSize: 1 << 20)
         for (number, value) in values.enumerated() { fixture.set(Key("k\(100 + number)"), value) }
-        // A segment is indexed once it is large enough and has been idle for a while.
-        fixture.set("filler", [UInt8](repeating: 32, count: 1 << 19))
-        fixture.delete("filler")
+        // Only a full segment is certain to be indexed, once it has been idle for a while.
+        let fillers = (0..<300).map { Key("filler\($0)") }
+        for key in fillers { fixture.set(key, [UInt8](repeating: 32, count: 500)) }
+        for key in fillers { fixture.delete(key) }
         for _ in 0..<6 { fixture.indexAll() }
         #expect(fixture.attached > 0)
         return fixture
@@ -149,7 +150,7 @@ struct DecodingTests {
 
     @Test("text beside a stream follows the stream's content, and has all layers to itself")
     func surroundings() {
-        let note = String(repeating: " note", count: 30) + " "
+        let note = String(repeating: " note", count: 30) + " of some length "
         let value =
             ValueEncoding.zstdOfGzip.encode("page") + note.utf8
             + ValueEncoding.base64OfZlib.encode(note)
