@@ -1,4 +1,4 @@
-// Tests of 16 bytes at once. Each returns one bit for each byte, the first byte in the lowest.
+// Vector tests. Those of 16 bytes return one bit for each byte, the first byte in the lowest.
 // Swift 6.3 compiles the same comparisons of ranges to scalar code.
 #include <stdint.h>
 
@@ -33,4 +33,10 @@ static inline uint16_t grepvine_lanes_of_magic(const void *start) {
         (((first == 0x78) | (first == 0x28)) & ((second - 32 > 94) | (second == 0x5e)))
         | ((first == 'B') & (second == 'Z')) | (first == 0x1f) | (first == 0x04)
         | (first == 0xfd)));
+}
+
+// The offset of the first `byte` in `count` bytes, or `count`. The C library has wider vectors.
+static inline long grepvine_offset_of(const void *start, uint8_t byte, long count) {
+    const char *found = __builtin_memchr(start, byte, count);
+    return found ? found - (const char *)start : count;
 }

@@ -37,7 +37,7 @@ struct SurfaceTests {
 
     /// Compiler flags for the headers and module maps of the package's C modules.
     private static var moduleMapFlags: [String] {
-        let sources = ["CZlib", "COpenSSL", "CMsgpackLibrary"].map {
+        let sources = ["CZlib", "COpenSSL", "CMsgpackLibrary", "CCompression", "CVectors"].map {
             root.appendingPathComponent("Sources/\($0)")
         }
         let built = ["CMsgpack", "CPOSIX", "CLinux", "CLua"].map {

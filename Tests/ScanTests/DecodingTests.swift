@@ -14,12 +14,17 @@ struct DecodingTests {
     private static func fixture(_ values: [[UInt8]]) -> SearchFixture {
         let fixture = SearchFixture(segmentSize: 1 << 20)
         for (number, value) in values.enumerated() { fixture.set(Key("k\(100 + number)"), value) }
-        // Only a full segment is certain to be indexed, once it has been idle for a while.
-        let fillers = (0..<300).map { Key("filler\($0)") }
-        for key in fillers { fixture.set(key, [UInt8](repeating: 32, count: 500)) }
-        for key in fillers { fixture.delete(key) }
-        for _ in 0..<6 { fixture.indexAll() }
-        #expect(fixture.attached > 0)
+        // Only a full segment is certain to be indexed, so tombstones fill it.
+        for number in 0..<300 {
+            fixture.delete(Key("\(number)" + String(repeating: " ", count: 500)))
+        }
+        fixture.indexAll()
+        for segment in fixture.snapshot(withIndex: true) {
+            segment.forEachRecord(from: segment.index?.covered ?? 0) {
+                if !$0.isTombstone { Issue.record("\(Key(Array($0.key))) is not indexed") }
+                return true
+            }
+        }
         return fixture
     }
 

@@ -9,8 +9,8 @@ struct Base64Run {
 
     /// The number of consecutive characters that a whole value needs, and a run within a line.
     static let (minWholeLength, minInlineLength) = (16, 24)
-    /// The number of decoded bytes by which a run is judged.
-    private static let sampleSize = 1024
+    /// The number of decoded bytes by which a run is judged, and one that would follow a prefix.
+    private static let (sampleSize, shiftedSampleSize) = (1024, 96)
     private static let invalid: UInt8 = 64
 
     private static let digits: [UInt8] = {
@@ -153,19 +153,22 @@ struct Base64Run {
         var best: (run: Base64Run?, score: Int) = (nil, 0)
         for shift in 0..<4 where best.score < .max {
             let run = Base64Run(start: start + shift)
-            let score = unsafe run.score(in: bytes, hasStream)
+            let score = unsafe run.score(
+                in: bytes, shift == 0 ? sampleSize : shiftedSampleSize, hasStream)
             if score - best.score >= minTextScore { best = (run, score) }
         }
         return best.run
     }
 
-    private func score(in bytes: UnsafeRawBufferPointer, _ hasStream: (Base64Run) -> Bool) -> Int {
+    private func score(
+        in bytes: UnsafeRawBufferPointer, _ size: Int, _ hasStream: (Base64Run) -> Bool
+    ) -> Int {
         unsafe withUnsafeTemporaryAllocation(byteCount: Self.sampleSize, alignment: 1) { buffer in
             var count = 0
             _ = unsafe read(bytes) {
                 unsafe buffer[count] = $0
                 count += 1
-                return count < Self.sampleSize
+                return count < size
             }
             let sample = unsafe UnsafeRawBufferPointer(rebasing: buffer[..<count])
             guard count >= 12 else { return 0 }

@@ -19,6 +19,11 @@ struct StreamHeader {
         // No stream is shorter than eight bytes.
         let end = min(range.upperBound, bytes.count - 7)
         var index = range.lowerBound
+        // A header is within 32 bytes of one that is not printable.
+        let last = min(end + 32, bytes.count - 16)
+        while index <= last, unsafe grepvine_lanes_between(bytes.address(index), 32, 126) == 0xffff
+        { index &+= 16 }
+        index = max(range.lowerBound, index - 32)
         while index < end {
             // The final block overlaps the one before it.
             let block = min(index, bytes.count &- 17)

@@ -3,6 +3,12 @@ import CVectors
 /// The `textScore` from which bytes are taken to contain text.
 let minTextScore = 24
 
+/// The contribution of each single byte to `textScore`.
+private let textWeights = (0...UInt8.max).map { byte -> Int in
+    let isCommon = byte &- UInt8(ascii: "a") < 26 || byte & ~32 == 0
+    return isCommon ? 2 : byte.isPrintable ? 1 : -3
+}
+
 /// Tests that tell text from random bytes.
 extension UnsafeRawBufferPointer {
     /// Returns a part of the buffer, with offsets that start at zero.
@@ -38,16 +44,18 @@ extension UnsafeRawBufferPointer {
     /// bits. It is `Int.max` if all bytes are text.
     var textScore: Int {
         if unsafe isText(0..<count) { return .max }
+        let weights = textWeights
         var (index, score, best) = (0, 0, 0)
         while index < count {
             let byte = unsafe self[index]
-            if byte >= 0xc2, let (_, length) = unsafe UTF8Decoding.scalar(in: self, at: index) {
+            // Branches on random bytes are slow, so one test covers the first two of a scalar.
+            let pair = unsafe Int(byte) << 8 | Int(self[Swift.min(index + 1, count - 1)])
+            if pair & 0xc0c0 == 0xc080,
+                let (_, length) = unsafe UTF8Decoding.scalar(in: self, at: index)
+            {
                 (index, score) = (index + length, score + (length == 2 ? 1 : 3))
             } else {
-                let isCommon = byte &- UInt8(ascii: "a") < 26 || byte & ~32 == 0
-                (index, score) = (
-                    index + 1, Swift.max(0, score + (isCommon ? 2 : byte.isPrintable ? 1 : -3))
-                )
+                (index, score) = (index + 1, Swift.max(0, score + weights[Int(byte)]))
             }
             best = Swift.max(best, score)
         }

@@ -1,3 +1,5 @@
+import CVectors
+
 extension UnsafeRawBufferPointer {
     /// Loads the 16 bytes at `index`, all of which must lie inside the buffer.
     @inline(__always)
@@ -30,17 +32,7 @@ extension UnsafeRawBufferPointer {
     /// Returns the offset of the first `byte` in `start..<end`, or `end`. Optimised for long
     /// distances.
     func first(of byte: UInt8, from start: Int, to end: Int) -> Int {
-        var index = start
-        let wanted = SIMD16<UInt8>(repeating: byte)
-        while index + 64 <= end {
-            let one = unsafe vector(at: index) .== wanted
-            let two = unsafe vector(at: index + 16) .== wanted
-            let three = unsafe vector(at: index + 32) .== wanted
-            let four = unsafe vector(at: index + 48) .== wanted
-            if !((one .| two) .| (three .| four)).isEmpty { break }
-            index += 64
-        }
-        return unsafe firstNearby(byte, from: index, to: end)
+        start < end ? unsafe start + grepvine_offset_of(address(start), byte, end - start) : start
     }
 
     /// Returns the start of the line that contains `index`, looking back no further than `start`.

@@ -85,8 +85,14 @@ extension ModelCluster {
         }
         for value in values {
             let read = try mcp("read", ["key": value.key, "first_line": 2, "last_line": 2])
-            let isReadable = value.exists && value.kind.type == .string
-            if read?.content != (isReadable ? value.lines([value.elements[1]]) : nil) {
+            let isExpected =
+                if value.exists, value.kind.type != .string {
+                    value.elements.count { read?.content?.contains(ModelValue.label($0)) == true }
+                        == 1
+                } else {
+                    read?.content == (value.exists ? value.lines([value.elements[1]]) : nil)
+                }
+            if !isExpected {
                 fail(value.key, "MCP read returned \(read?.content ?? "an error")")
             }
         }
