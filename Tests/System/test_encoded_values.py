@@ -1,7 +1,9 @@
 """Compressed, escaped and unreadable values on three nodes."""
 
 import base64
+import contextlib
 import gzip
+import http.client
 import json
 import lzma
 import zlib
@@ -78,3 +80,18 @@ def test_names_and_unreadable_values_outside_a_users_keys_stay_hidden(node):
         assert guest.call("GREP", "", "UNREADABLE")[0] == [b"visits:archive"]
         hits, summary = guest.call("GREP", "example.org")
         assert (hits, summary[summary.index(b"unreadable_values") + 1]) == ([], 1)
+
+
+def test_unread_decoded_values_stay_within_the_reply_budget(node):
+    size = 16_000_000
+    call(node.resp, "SET", "large", zlib.compress(b" " * size))
+    with contextlib.ExitStack() as stack:
+        for _ in range(2 * int(node.metrics()["reply_limit_bytes"]) // size):
+            reader = http.client.HTTPConnection("127.0.0.1", node.http, timeout=30)
+            stack.callback(reader.close)
+            reader.request("GET", "/v1/keys/large?decode=true")
+            if (response := reader.getresponse()).status != 200:
+                break
+        assert response.status != 200
+        assert b"reply budget" in response.read()
+        assert node.get("/v1/keys/zlib?decode=true") == TEXT.decode()

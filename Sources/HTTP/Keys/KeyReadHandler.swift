@@ -55,7 +55,17 @@ struct KeyReadHandler: HTTPHandler {
             try call.reserve(response.valueBytes, &node)
             call.submit(next, &node)
         case .decode(let entry): call.decode(entry, &node)
-        case .finish(let entry): try respond(with: entry, &call, &node, &output)
+        case .finish(let entry):
+            // The reply budget admitted the read by its stored size, which may be far smaller.
+            let limit = node.context.limits.maxReplyBytes
+            guard
+                entry?.value.count ?? 0 < ReplyBudget.minReplySize
+                    || node.context.replies.budget.unsentBytes < limit
+            else {
+                let text = "unread replies fill this node's reply budget of \(limit) bytes"
+                throw HTTPProblem(Failure(.overloaded, text))
+            }
+            try respond(with: entry, &call, &node, &output)
         }
     }
 
