@@ -70,10 +70,10 @@ package struct DecodedValue {
         text: [UInt8], encodings: GrepEncodings
     )? {
         var decoder = ValueDecoder(limit: limit)
-        let pieces = unsafe decoder.streams(in: bytes, depth: 1)
-        let encodings = pieces.reduce(decoder.failures) { $0.union($1.encodings) }
+        let payloads = unsafe decoder.streams(in: bytes, depth: 1)
+        let encodings = payloads.reduce(decoder.failures) { $0.union($1.encodings) }
         return encodings.isEmpty
-            ? nil : (Array(pieces.map(\.content).joined(separator: [10])), encodings)
+            ? nil : (Array(payloads.map(\.content).joined(separator: [10])), encodings)
     }
 
     /// Adds a layer. If it has wrappers, returns the text in which their contents replace them, and
@@ -83,27 +83,27 @@ package struct DecodedValue {
     {
         let depth = Self.maxDepth - layers.count
         var (layer, inner) = (Layer(text: text), DecodedText(bytes: [], encodings: text.encodings))
-        var (places, runs) = ([Range<Int>](), [ValueDecoder.Piece]())
+        var (places, runs) = ([Range<Int>](), [ValueDecoder.Payload]())
         var (copied, scanned) = (0, 0)
         unsafe text.bytes.withUnsafeBytes { bytes in
             for column in columns {
-                let pieces = unsafe decoder.unwrap(bytes.part(column), depth: depth)
-                let gaps = Self.gaps(in: column, between: pieces)
+                let payloads = unsafe decoder.unwrap(bytes.part(column), depth: depth)
+                let gaps = Self.gaps(in: column, between: payloads)
                 // Nothing has been removed from the text outside the columns.
                 runs += unsafe decoder.runs(
                     in: bytes, scanned..<column.lowerBound, depth: Self.maxDepth)
                 for gap in gaps { runs += unsafe decoder.runs(in: bytes, gap, depth: depth) }
                 scanned = column.upperBound
-                for piece in pieces {
+                for payload in payloads {
                     // A second stream of the same column starts a new line.
                     inner.bytes +=
                         copied > column.lowerBound ? [10] : text.bytes[copied..<column.lowerBound]
-                    places.append(inner.append(piece))
-                    if piece.encodings != .base64 { layer.isCompressed = true }
-                    contents.append(piece.content)
+                    places.append(inner.append(payload))
+                    if payload.encodings != .base64 { layer.isCompressed = true }
+                    contents.append(payload.content)
                     copied = column.upperBound
                 }
-                guard !pieces.isEmpty, gaps.contains(where: { $0.count > Self.maxHeaderBytes })
+                guard !payloads.isEmpty, gaps.contains(where: { $0.count > Self.maxHeaderBytes })
                 else { continue }
                 for gap in gaps where unsafe bytes.part(gap).textScore >= minTextScore {
                     inner.bytes += [10] + text.bytes[gap]
@@ -119,22 +119,24 @@ package struct DecodedValue {
         return inner
     }
 
-    /// Returns the parts of a column that its pieces do not cover.
-    private static func gaps(in column: Range<Int>, between pieces: [ValueDecoder.Piece]) -> [Range<
-        Int
-    >] {
+    /// Returns the parts of a column that its payloads do not cover.
+    private static func gaps(in column: Range<Int>, between payloads: [ValueDecoder.Payload])
+        -> [Range<
+            Int
+        >]
+    {
         var (gaps, start) = ([Range<Int>](), column.lowerBound)
-        for piece in pieces {
-            let end = column.lowerBound + piece.range.lowerBound
+        for payload in payloads {
+            let end = column.lowerBound + payload.range.lowerBound
             if start < end { gaps.append(start..<end) }
-            start = end + piece.range.count
+            start = end + payload.range.count
         }
         if start < column.upperBound { gaps.append(start..<column.upperBound) }
         return gaps
     }
 
     /// Returns a text with its runs replaced, then with the runs within those, and so on.
-    private mutating func expansions(of text: DecodedText, _ runs: [ValueDecoder.Piece])
+    private mutating func expansions(of text: DecodedText, _ runs: [ValueDecoder.Payload])
         -> [DecodedText]
     {
         guard !runs.isEmpty else { return [] }
@@ -165,11 +167,11 @@ package struct DecodedText {
 }
 
 extension DecodedText {
-    /// Appends the content of a piece, and returns its place.
-    fileprivate mutating func append(_ piece: ValueDecoder.Piece) -> Range<Int> {
-        if bytes.isEmpty { bytes = piece.content } else { bytes += piece.content }
-        encodings.formUnion(piece.encodings)
-        return bytes.count - piece.content.count..<bytes.count
+    /// Appends the content of a payload, and returns its place.
+    fileprivate mutating func append(_ payload: ValueDecoder.Payload) -> Range<Int> {
+        if bytes.isEmpty { bytes = payload.content } else { bytes += payload.content }
+        encodings.formUnion(payload.encodings)
+        return bytes.count - payload.content.count..<bytes.count
     }
 
     init(copying text: UnsafeRawBufferPointer, encodings: GrepEncodings = []) {

@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Removes the escape sequences of JSON strings (RFC 8259, section 7).
 ///
 /// JSON is often embedded in other data, so the text is not parsed: an escape counts if it lies
@@ -119,14 +121,14 @@ package enum JSONEscapes {
     private static func append(
         _ text: UnsafeRawBufferPointer, to output: inout [UInt8], _ isAbridged: Bool
     ) {
-        guard isAbridged, text.count > 16 else { return unsafe output.append(copying: text) }
+        guard isAbridged, text.count > 16 else { return unsafe output.append(raw: text) }
         var (head, tail) = (0, text.count)
         for _ in 0..<2 {
             repeat { head += 1 } while unsafe head < 8 && text[head] & 0xc0 == 0x80
             repeat { tail -= 1 } while unsafe tail > text.count - 8 && text[tail] & 0xc0 == 0x80
         }
-        unsafe output.append(copying: text.part(0..<head))
+        unsafe output.append(raw: text.part(0..<head))
         output.append(10)
-        unsafe output.append(copying: text.part(tail..<text.count))
+        unsafe output.append(raw: text.part(tail..<text.count))
     }
 }

@@ -57,7 +57,7 @@ extension LineMatcher {
                 }
             }
             if let spelling, unsafe !hasMatchingLine(line) {
-                unsafe result.bytes.append(copying: text.part(copied..<start))
+                unsafe result.bytes.append(raw: text.part(copied..<start))
                 result.bytes += spelling.bytes
                 result.encodings.formUnion(spelling.encodings)
                 copied = end
@@ -65,7 +65,7 @@ extension LineMatcher {
             start = end + 1
         }
         guard copied > 0 else { return nil }
-        unsafe result.bytes.append(copying: text.part(copied..<text.count))
+        unsafe result.bytes.append(raw: text.part(copied..<text.count))
         return result
     }
 

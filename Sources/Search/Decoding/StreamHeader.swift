@@ -114,7 +114,7 @@ struct StreamHeader {
             let decoded = bits > 16 ? min(stream.consumed, stream.output.count) : 0
             evidence += (format == .gzip ? 2 : 8) + decoded / 64
         }
-        // A later offset is one of more places where chance can strike.
+        // A later offset needs more evidence, because more offsets have been tried.
         let places = Int.bitWidth - (offset / 8).leadingZeroBitCount
         return bits + evidence - (places == 0 ? 0 : places + 4) >= 32
     }

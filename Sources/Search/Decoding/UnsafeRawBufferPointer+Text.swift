@@ -72,10 +72,4 @@ extension UInt8 {
 extension [UInt8] {
     /// U+240A, which stands for a decoded line feed that must not end its line.
     static let lineFeedSymbol: [UInt8] = Array("␊".utf8)
-
-    /// Appends bytes with one block copy.
-    @inline(__always)
-    mutating func append(copying bytes: UnsafeRawBufferPointer) {
-        unsafe append(contentsOf: bytes.assumingMemoryBound(to: UInt8.self))
-    }
 }

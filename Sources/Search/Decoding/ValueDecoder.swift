@@ -3,8 +3,8 @@ import GrepvineDistCore
 
 /// Removes single layers of encoding from one value, within a budget for all of them.
 struct ValueDecoder {
-    /// A decoded range of some bytes.
-    struct Piece {
+    /// The content of a compressed stream or a run of base64, and the range that encodes it.
+    struct Payload {
         var range: Range<Int>
         var content: [UInt8]
         var encodings: GrepEncodings
@@ -29,7 +29,7 @@ struct ValueDecoder {
     /// Returns what a wrapper holds: its streams, or its content if it consists of base64.
     ///
     /// - Parameter depth: The number of layers that may still be removed.
-    mutating func unwrap(_ bytes: UnsafeRawBufferPointer, depth: Int) -> [Piece] {
+    mutating func unwrap(_ bytes: UnsafeRawBufferPointer, depth: Int) -> [Payload] {
         guard
             let run = unsafe Base64Run.leading(
                 bytes, hasStream: { unsafe hasStream($0, in: bytes) })
@@ -43,44 +43,45 @@ struct ValueDecoder {
             return unsafe streams(in: bytes, depth: depth)
         }
         return allows(depth)
-            ? [Piece(range: 0..<bytes.count, content: content, encodings: .base64)] : []
+            ? [Payload(range: 0..<bytes.count, content: content, encodings: .base64)] : []
     }
 
-    /// Decompresses the streams in some bytes. Adjacent streams form one piece, as in gzip.
-    mutating func streams(in bytes: UnsafeRawBufferPointer, depth: Int) -> [Piece] {
+    /// Decompresses the streams in some bytes. Adjacent streams form one payload, as in gzip.
+    mutating func streams(in bytes: UnsafeRawBufferPointer, depth: Int) -> [Payload] {
         if let header = unsafe StreamHeader.lz4Block(in: bytes),
-            let piece = unsafe decompress(header, in: bytes)
+            let payload = unsafe decompress(header, in: bytes)
         {
-            return allows(depth) ? [piece] : []
+            return allows(depth) ? [payload] : []
         }
-        var pieces: [Piece] = []
+        var payloads: [Payload] = []
         var window = 0..<StreamHeader.window
         while let header = unsafe StreamHeader.first(in: bytes, window) {
-            guard let piece = unsafe decompress(header, in: bytes) else {
+            guard let payload = unsafe decompress(header, in: bytes) else {
                 window = header.offset + 1..<window.upperBound
                 continue
             }
             guard allows(depth) else { break }
-            window = piece.range.upperBound..<piece.range.upperBound + StreamHeader.window
-            if pieces.last?.range.upperBound == header.offset, var last = pieces.popLast() {
-                last.range = last.range.lowerBound..<piece.range.upperBound
-                last.content += piece.content
-                last.encodings.formUnion(piece.encodings)
-                pieces.append(last)
+            window = payload.range.upperBound..<payload.range.upperBound + StreamHeader.window
+            if payloads.last?.range.upperBound == header.offset, var last = payloads.popLast() {
+                last.range = last.range.lowerBound..<payload.range.upperBound
+                last.content += payload.content
+                last.encodings.formUnion(payload.encodings)
+                payloads.append(last)
             } else {
-                pieces.append(piece)
+                payloads.append(payload)
             }
         }
-        return pieces
+        return payloads
     }
 
     /// Decodes the runs of base64 within the lines in `range`, and the streams that they hold.
-    mutating func runs(in bytes: UnsafeRawBufferPointer, _ range: Range<Int>, depth: Int) -> [Piece]
+    mutating func runs(in bytes: UnsafeRawBufferPointer, _ range: Range<Int>, depth: Int)
+        -> [Payload]
     {
         let bytes = unsafe bytes.part(0..<range.upperBound)
-        var pieces: [Piece] = []
+        var payloads: [Payload] = []
         while let run = unsafe Base64Run.first(
-            in: bytes, from: pieces.last?.range.upperBound ?? range.lowerBound,
+            in: bytes, from: payloads.last?.range.upperBound ?? range.lowerBound,
             hasStream: { unsafe hasStream($0, in: bytes) }), allows(depth)
         {
             var (content, range) = unsafe run.decode(in: bytes)
@@ -88,25 +89,25 @@ struct ValueDecoder {
             for depth in (0..<depth).reversed() {
                 let inner = unsafe content.withUnsafeBytes { unsafe streams(in: $0, depth: depth) }
                 if inner.isEmpty { break }
-                for piece in inner { encodings.formUnion(piece.encodings) }
+                for payload in inner { encodings.formUnion(payload.encodings) }
                 content = content.replacing(inner) { $0 += $1.content }
             }
-            pieces.append(
-                Piece(range: range, content: content, encodings: encodings, depth: depth - 1))
+            payloads.append(
+                Payload(range: range, content: content, encodings: encodings, depth: depth - 1))
         }
-        return pieces
+        return payloads
     }
 
     /// Returns whether the header in a run begins a stream, and is not there by chance.
     private mutating func hasStream(_ run: Base64Run, in bytes: UnsafeRawBufferPointer) -> Bool {
         var trial = self
         (trial.budget, trial.failures) = (Self.trialBytes, [])
-        let pieces = unsafe run.decode(in: bytes).content.withUnsafeBytes {
+        let payloads = unsafe run.decode(in: bytes).content.withUnsafeBytes {
             unsafe trial.streams(in: $0, depth: 1)
         }
         work = trial.work
         inputBudget = trial.inputBudget - (Self.trialBytes - trial.budget)
-        return !pieces.isEmpty || !trial.failures.isEmpty
+        return !payloads.isEmpty || !trial.failures.isEmpty
     }
 
     private static let trialBytes = 64 << 10
@@ -117,7 +118,7 @@ struct ValueDecoder {
     }
 
     private mutating func decompress(_ header: StreamHeader, in bytes: UnsafeRawBufferPointer)
-        -> Piece?
+        -> Payload?
     {
         guard let format = header.format, inputBudget > 0, budget > 0 else {
             failures.insert(header.format == nil ? header.encoding : .oversized)
@@ -135,22 +136,22 @@ struct ValueDecoder {
             if stream.output.isEmpty { return nil }
         }
         let range = header.offset..<header.offset + max(1, stream.consumed)
-        return Piece(range: range, content: stream.output, encodings: header.encoding)
+        return Payload(range: range, content: stream.output, encodings: header.encoding)
     }
 }
 
 extension [UInt8] {
-    /// Returns a copy in which `append` writes each piece's content in place of its range.
+    /// Returns a copy in which `append` writes each payload's content in place of its range.
     func replacing(
-        _ pieces: [ValueDecoder.Piece], by append: (inout [UInt8], ValueDecoder.Piece) -> Void
+        _ payloads: [ValueDecoder.Payload], by append: (inout [UInt8], ValueDecoder.Payload) -> Void
     )
         -> [UInt8]
     {
         var (output, copied) = ([UInt8](), 0)
-        for piece in pieces {
-            output += self[copied..<piece.range.lowerBound]
-            append(&output, piece)
-            copied = piece.range.upperBound
+        for payload in payloads {
+            output += self[copied..<payload.range.lowerBound]
+            append(&output, payload)
+            copied = payload.range.upperBound
         }
         output += self[copied...]
         return output

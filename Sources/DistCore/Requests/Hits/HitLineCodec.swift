@@ -83,7 +83,7 @@ extension [UInt8] {
 
     /// Appends bytes with one block copy.
     @inline(__always)
-    mutating func append(raw bytes: UnsafeRawBufferPointer) {
+    package mutating func append(raw bytes: UnsafeRawBufferPointer) {
         unsafe append(contentsOf: bytes.assumingMemoryBound(to: UInt8.self))
     }
 }
