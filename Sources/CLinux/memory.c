@@ -43,6 +43,15 @@ void grepvine_prefault(uintptr_t address) {
 #endif
 }
 
+void grepvine_limit_heap_blocks(int size) {
+#ifdef __GLIBC__
+    mallopt(M_MMAP_THRESHOLD, size);
+    mallopt(M_TRIM_THRESHOLD, 2 * size);
+#else
+    (void)size;
+#endif
+}
+
 void grepvine_trim_heap(void) {
 #ifdef __GLIBC__
     // malloc_trim does not shrink the top of a per-thread arena, which can hold 64 MiB. Allocate

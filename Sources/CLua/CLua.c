@@ -35,18 +35,22 @@ static void *allocate(void *context, void *old, size_t old_size, size_t size) {
     return new;
 }
 
-static const int stride = 200;
+// The number of instructions between two checks. One of them can copy or compare megabytes.
+static const int stride = 32;
 
-// Count hook that enforces the instruction limit. A script can catch the error with `pcall`, so the
-// hook then raises it on every instruction until it reaches the top level.
-static void stop(lua_State *state, lua_Debug *debug) {
-    (void)debug;
+// The hook for instructions and function calls.
+static void check(lua_State *state, lua_Debug *debug) {
+    grepvine_lua_spend(state, debug->event == LUA_HOOKCOUNT ? stride : 4);
+}
+
+// A script can catch the error with `pcall`, so the hook then raises it on every instruction until
+// it reaches the top level.
+void grepvine_lua_spend(lua_State *state, int steps) {
     grepvine_lua *lua = owner(state);
-    if (lua->left > 0) lua->left -= stride;
-    if (lua->left > 0) return;
+    if (lua->spend(lua->context, steps)) return;
     lua->is_tainted = 1;
-    lua_sethook(state, stop, LUA_MASKCOUNT, 1);
-    luaL_error(state, "ERR script exceeded the limit of %d instructions", lua->steps);
+    lua_sethook(state, check, LUA_MASKCOUNT | LUA_MASKCALL, 1);
+    luaL_error(state, "ERR script was stopped");
 }
 
 // Passes the arguments on the stack to the Swift callback. Returns 1 if the callback pushed an
@@ -322,12 +326,13 @@ static int prepare(lua_State *state) {
 }
 
 grepvine_lua *grepvine_lua_open(
-    size_t memory, int steps, const char *version, int version_number, grepvine_lua_call call) {
+    size_t memory, const char *version, int version_number, grepvine_lua_call call,
+    grepvine_lua_meter spend) {
     grepvine_lua *lua = calloc(1, sizeof(grepvine_lua));
     if (!lua) return NULL;
     lua->limit = (size_t)-1;
     lua->memory = memory;
-    lua->steps = steps;
+    lua->spend = spend;
     lua->call = call;
     lua->state = lua_newstate(allocate, lua);
     if (lua->state) {
@@ -348,7 +353,6 @@ void grepvine_lua_close(grepvine_lua *lua) {
 lua_State *grepvine_lua_begin(grepvine_lua *lua, void *context) {
     lua->context = context;
     lua->ceiling = lua->used + lua->memory;
-    lua->left = lua->steps;
     lua->is_seeded = 0;
     return lua->state;
 }
@@ -393,7 +397,7 @@ int grepvine_lua_run(grepvine_lua *lua) {
         lua_insert(state, -2);
         lua_rawset(state, globals_index);
     }
-    lua_sethook(state, stop, LUA_MASKCOUNT, stride);
+    lua_sethook(state, check, LUA_MASKCOUNT | LUA_MASKCALL, stride);
     lua->limit = lua->ceiling;
     int failed = lua_pcall(state, 0, 1, 0);
     lua_sethook(state, NULL, 0, 0);
@@ -401,8 +405,6 @@ int grepvine_lua_run(grepvine_lua *lua) {
     lua->limit = (size_t)-1;
     return failed != 0;
 }
-
-int grepvine_lua_steps(grepvine_lua *lua) { return lua->steps - lua->left; }
 
 int grepvine_lua_end(grepvine_lua *lua) {
     lua_settop(lua->state, compiled_index);

@@ -2,11 +2,11 @@
 // and Valkey apply to their copies (docs/decisions/0077).
 #include "guards.h"
 #include "interpreter.h"
+#include "patterns.h"
 #include <lua5.1/lauxlib.h>
 #include <lua5.1/lualib.h>
 #include <math.h>
 #include <stdint.h>
-#include <string.h>
 #include <sys/random.h>
 
 int grepvine_lua_proceed(lua_State *state) {
@@ -23,23 +23,44 @@ static int unpack(lua_State *state) {
     return grepvine_lua_proceed(state);
 }
 
-static const int max_pattern_operators = 1000;
+// Guards `string.rep`, so that the size of its result bounds its time.
+static int repeat(lua_State *state) {
+    size_t length;
+    luaL_checklstring(state, 1, &length);
+    luaL_checkinteger(state, 2);
+    if (length > 0) return grepvine_lua_proceed(state);
+    lua_settop(state, 1);
+    return 1;
+}
 
-// Bounds the recursion of the pattern matcher, which has no limit of its own.
-static int match(lua_State *state) {
-    int count = 0;
-    for (const char *rest = luaL_checkstring(state, 2); (rest = strpbrk(rest, "?*+-()")); rest++) {
-        if (++count > max_pattern_operators) return luaL_error(state, "pattern too complex");
+static int is_less(lua_State *state) {
+    lua_pushboolean(state, lua_lessthan(state, 1, 2));
+    return 1;
+}
+
+// Makes `table.sort` call a function for each comparison, so that the time limit applies.
+static int sort(lua_State *state) {
+    if (lua_isnoneornil(state, 2)) {
+        lua_settop(state, 1);
+        lua_pushcfunction(state, is_less);
     }
     return grepvine_lua_proceed(state);
 }
 
-// Guards `string.find`, whose fourth argument turns pattern matching off.
-static int find(lua_State *state) {
-    return lua_toboolean(state, 4) ? grepvine_lua_proceed(state) : match(state);
+// Bounds the work of `table.insert`, which cannot be interrupted.
+static int insert(lua_State *state) {
+    if (lua_gettop(state) == 3 && (double)lua_objlen(state, 1) - luaL_checkint(state, 2) > 1 << 22)
+        return luaL_error(state, "position is out of range");
+    return grepvine_lua_proceed(state);
 }
 
-// Implements `xpcall`. The handler runs after the stack has unwound, so that the instruction limit
+// Bounds the work of `table.remove` likewise.
+static int remove_element(lua_State *state) {
+    if (lua_objlen(state, 1) > 1 << 22) return luaL_error(state, "table is too long");
+    return grepvine_lua_proceed(state);
+}
+
+// Implements `xpcall`. The handler runs after the stack has unwound, so that the time limit
 // always applies to it. Scripts have no `debug` library with which to see the difference.
 static int xpcall(lua_State *state) {
     luaL_checkany(state, 2);
@@ -105,15 +126,18 @@ void grepvine_lua_install_guards(lua_State *state) {
     lua_setfield(state, -2, "xpcall");
 
     lua_getglobal(state, LUA_STRLIBNAME);
-    grepvine_lua_guard(state, "find", find);
-    static const char *const matchers[] = {"match", "gmatch", "gfind", "gsub", NULL};
-    for (const char *const *name = matchers; *name; name++)
-        grepvine_lua_guard(state, *name, match);
+    grepvine_lua_guard_patterns(state);
+    grepvine_lua_guard(state, "rep", repeat);
+
+    lua_getglobal(state, LUA_TABLIBNAME);
+    grepvine_lua_guard(state, "sort", sort);
+    grepvine_lua_guard(state, "insert", insert);
+    grepvine_lua_guard(state, "remove", remove_element);
 
     lua_getglobal(state, LUA_MATHLIBNAME);
     lua_pushcfunction(state, random_number);
     lua_setfield(state, -2, "random");
     lua_pushcfunction(state, randomseed);
     lua_setfield(state, -2, "randomseed");
-    lua_pop(state, 3);
+    lua_pop(state, 4);
 }

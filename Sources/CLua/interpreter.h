@@ -11,10 +11,7 @@ struct grepvine_lua {
     // The bytes that a run may allocate, and their sum with the bytes in use when it began.
     size_t memory;
     size_t ceiling;
-    int steps;
-    // Remaining instruction budget, shared by all coroutines. It is decremented by `stride` at a
-    // time.
-    int left;
+    grepvine_lua_meter spend;
     grepvine_lua_call call;
     void *context;
     // The state of `math.random`. Lua's own uses the C library's generator, which all scripts of

@@ -96,6 +96,10 @@ int grepvine_accept(int fd, struct grepvine_address *peer) {
     while (accepted < 0 && (errno == EINTR || errno == ECONNABORTED));
     if (accepted < 0) return -errno;
     configure_tcp(accepted);
+#if GREPVINE_LINUX || GREPVINE_DARWIN
+    // The kernel would otherwise hold megabytes for each client that does not read.
+    set_option(accepted, IPPROTO_TCP, TCP_NOTSENT_LOWAT, 256 << 10);
+#endif
     grepvine_from_sockaddr(&storage, peer);
     return accepted;
 }

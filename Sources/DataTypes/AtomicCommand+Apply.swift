@@ -10,6 +10,7 @@ extension AtomicCommand {
         package var microseconds: Int64
         /// The maximum size in bytes of a string, and of one element of a collection.
         package var maxValueSize: Int
+        package let maxReplySize: Int
         /// Whether a collection under the command's key can be split into chunks. If not,
         /// `maxValueSize` limits the entire collection.
         var allowsChunks = true
@@ -20,12 +21,14 @@ extension AtomicCommand {
         package var version: Version?
 
         package init(
-            now: WallTime, microseconds: Int64 = 0, maxValueSize: Int, version: Version? = nil
+            now: WallTime, microseconds: Int64 = 0, maxValueSize: Int, version: Version? = nil,
+            maxReplySize: Int = CommandReply.maxSize
         ) {
             self.now = now
             self.microseconds = microseconds
             self.maxValueSize = maxValueSize
             self.version = version
+            self.maxReplySize = maxReplySize
         }
     }
 
@@ -85,7 +88,7 @@ extension AtomicCommand {
             let reply = try handler(&changed, CommandArguments(arguments), context)
             try changed?.checkSize(context, replacing: value)
             // Each command of a batch has been checked by itself.
-            if name != "together" { try reply.checkSize() }
+            if name != "together" { try reply.checkSize(context.maxReplySize) }
             value = changed
             return reply
         } catch {

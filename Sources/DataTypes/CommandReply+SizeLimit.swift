@@ -1,14 +1,19 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// The limit on the reply to one command. A short command can ask for the same element many times,
 /// as SRANDMEMBER does with a negative count. The copies share memory until the reply is encoded.
 extension CommandReply {
-    static let maxSize = 256 << 20
+    /// The limit on a node with enough client memory.
+    package static let maxSize = 256 << 20
 
-    static let tooLarge = CommandFailure(text: "ERR reply exceeds the limit of \(maxSize) bytes")
+    static func tooLarge(_ limit: Int) -> CommandFailure {
+        CommandFailure(text: "ERR reply exceeds the limit of \(limit) bytes")
+    }
 
-    /// Throws if the reply is an aggregate whose strings exceed the limit.
-    func checkSize() throws(CommandFailure) {
-        guard elements.count < 2 || size <= Self.maxSize else { throw Self.tooLarge }
+    /// Throws if the reply is an aggregate that exceeds the limit. RESP adds at least six bytes to
+    /// each string.
+    func checkSize(_ limit: Int) throws(CommandFailure) {
+        let count = elements.count
+        guard count < 2 || size + 6 * count <= limit else { throw Self.tooLarge(limit) }
     }
 }

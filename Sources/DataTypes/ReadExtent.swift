@@ -31,7 +31,9 @@ package enum ReadExtent: Hashable, Sendable {
     ///   name matters.
     package init?(of command: AtomicCommand) {
         switch command.name {
-        case "smembers", "hgetall", "hkeys", "hvals", "dump", "get", "mget": self = .all
+        case "smembers", "hgetall", "hkeys", "hvals", "dump", "get", "mget", "getex", "getdel",
+            "getset":
+            self = .all
         case "lrange", "zrevrange", "zrange", "zrangebyscore", "zrevrangebyscore", "zrangebylex",
             "zrevrangebylex":
             self = command.rankRange ?? command.limit(after: "limit", offset: 2) ?? .unknown
@@ -39,7 +41,8 @@ package enum ReadExtent: Hashable, Sendable {
         case "hscan", "sscan", "zscan":
             guard let limit = command.limit(after: "count", offset: 1) else { return nil }
             self = limit
-        case "srandmember", "hrandfield", "zrandmember":
+        case "srandmember", "hrandfield", "zrandmember", "lpop", "rpop", "spop", "zpopmin",
+            "zpopmax":
             guard let count = command.integer(at: 1) else { return nil }
             self = .atMost(Int(clamping: count.magnitude))
         case "sunion", "sinter", "sdiff", "zunion", "zinter", "zdiff", "sort", "sort_ro", "xread",

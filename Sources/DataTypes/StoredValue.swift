@@ -73,7 +73,7 @@ package struct StoredValue: Sendable {
         var encoded: [UInt8] {
             switch self {
             case .elements(let elements): CollectionTextCodec.encode(elements)
-            case .members(let members): CollectionTextCodec.encode(members.map(\.element))
+            case .members(let members): CollectionTextCodec.encode(members: members)
             case .stream(let stream): stream.text
             case .edited(let lines): lines.encoded
             case .table(let table): table.text
@@ -221,6 +221,9 @@ package struct StoredValue: Sendable {
 
     /// Upper bound on the size of `bytes`, which avoids encoding the value where possible.
     package var sizeBound: Int { text?.count ?? maxEncodedSize ?? parsed?.maxEncodedSize ?? 0 }
+
+    /// The size of `bytes` or, for a parsed collection, about that size without escapes.
+    var estimatedSize: Int { text?.count ?? sizeBound / 2 }
 
     /// Returns whether the encoded value exceeds `limit` bytes, avoiding encoding it where
     /// possible.

@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineEngine
 import GrepvineJSON
 import GrepvineReplication
+import GrepvineSearch
 import GrepvineServices
 import GrepvineTransport
 
@@ -36,11 +37,10 @@ struct HTTPCall {
     private(set) var isFinished = false
     /// Whether the response has promised that the connection stays open.
     private(set) var keepsAlive = false
-    private var reservedBytes = 0
+    /// The memory that holds the body, in bytes.
+    private(set) var bodyBytes = 0
+    private var isDecoding = false
     private var isCounted = false
-
-    /// The memory that the request bodies of all connections of a node may take, in bytes.
-    static let maxBufferedBytes = 256 << 20
 
     init(_ request: HTTPRequest, id: String, caller: Caller, lastNumber: UInt64, now: Instant) {
         (self.request, self.id, self.caller) = (request, id, caller)
@@ -106,8 +106,25 @@ struct HTTPCall {
     /// Has a worker thread decode a value. The handler gets `Entry.decodingResponse` or a failure.
     mutating func decode(_ entry: Entry, _ node: inout Node) {
         let (time, id) = (node.now.wall, nextRequestID())
-        node.context.effects.append(.decode({ entry.decodingResponse(at: time) }, id))
+        let effect = NodeEffect.decode({ entry.decodingResponse(at: time) }, id)
+        isDecoding = true
+        node.context.budget.hold(entry.value.count, for: decoding)
+        let size = entry.value.count + DecodedValue.maxBytes
+        if node.context.reserve(size, for: decoding, then: .effect(effect)) {
+            node.context.effects.append(effect)
+        }
     }
+
+    /// Reserves memory for all pages if the response is the root of a chunked collection. Returns
+    /// false if the handler must wait; it then gets the response again.
+    mutating func reservePages(after response: Response, _ node: inout Node) -> Bool {
+        guard case .entry(let root?) = response, root.contentType.isChunked else { return true }
+        isDecoding = true
+        let effect = NodeEffect.reply(response, nextRequestID())
+        return node.context.reserve(DecodedValue.maxBytes, for: decoding, then: .effect(effect))
+    }
+
+    private var decoding: MemoryHolder { MemoryHolder(.decoding, session: caller.session) }
 
     /// Returns an ID under which a result of the node reaches the handler.
     mutating func nextRequestID() -> RequestID {
@@ -118,21 +135,16 @@ struct HTTPCall {
     /// Asks for `HTTPHandler.resume` after other connections have had their turn.
     mutating func yield() { hasYielded = true }
 
-    /// Counts memory that holds the body towards the limit of the node, until the request ends.
-    mutating func reserve(_ bytes: Int, _ node: inout Node) throws(HTTPProblem) {
-        guard node.context.metrics.http.bufferedBytes + bytes <= Self.maxBufferedBytes else {
-            let text = "request bodies fill this node's buffer of \(Self.maxBufferedBytes) bytes"
-            throw HTTPProblem(Failure(.overloaded, text))
-        }
-        reservedBytes += bytes
-        node.context.metrics.http.bufferedBytes += bytes
+    /// Sets the memory that holds the body. The server reads more only while the budget has room.
+    mutating func holdBody(_ bytes: Int, _ node: inout Node) {
+        node.context.metrics.http.bufferedBytes += bytes - bodyBytes
+        bodyBytes = bytes
     }
 
-    /// Returns reserved memory before the request ends; by default all of it.
-    mutating func release(_ bytes: Int = .max, _ node: inout Node) {
-        let released = min(bytes, reservedBytes)
-        reservedBytes -= released
-        node.context.metrics.http.bufferedBytes -= released
+    /// Releases the memory of the request, which has ended.
+    mutating func releaseMemory(_ node: inout Node) {
+        holdBody(0, &node)
+        if isDecoding { node.context.budget.release(decoding) }
     }
 }
 
@@ -214,9 +226,4 @@ extension HTTPHeader {
             HTTPHeader("content-security-policy", policy),
         ]
     }
-}
-
-extension IOBuffer {
-    /// Whether a streamed response must wait until the client has read from this output.
-    var isBacklogged: Bool { count >= IOBuffer.outputHighWaterMark }
 }

@@ -44,6 +44,11 @@ final class HTTPExchange {
     var hasStarted: Bool { handler != nil }
     var isCancelledByHalfClose: Bool { handler?.isCancelledByHalfClose == true }
     var isFeed: Bool { handler?.isFeed == true }
+    var memory: SessionMemory {
+        SessionMemory(
+            requests: call.bodyBytes, replies: handler?.heldBytes ?? 0,
+            shared: handler?.sharedBytes ?? 0)
+    }
     /// Whether no further response will be written.
     var isFinished: Bool { call.isFinished || problem != nil }
 
@@ -90,7 +95,8 @@ final class HTTPExchange {
         var budget = Self.bytesPerTurn
         while !isFinished, !hasEndedBody, handler?.wantsBody == true, !output.isBacklogged {
             guard budget > 0 else { return call.yield() }
-            isThrottled = route?.waitsForCapacity == true && !node.canAcceptRequests
+            let mustYield = input.count > TimeSlice.quickSize && node.context.slice.isOver
+            isThrottled = route?.waitsForCapacity == true && (mustYield || !node.canAcceptRequests)
             if isThrottled { return }
             if owesContinue, call.status == nil { output.appendHTTPContinue() }
             owesContinue = false
@@ -160,8 +166,8 @@ final class HTTPExchange {
     {
         switch route?.body {
         case .buffered?:
-            try call.reserve(bytes.count, &node)
             call.body += bytes
+            call.holdBody(call.body.count, &node)
         case .streamed? where !bytes.isEmpty:
             updateKeepAlive()
             try handler?.receive(body: bytes, &call, &node, &output)

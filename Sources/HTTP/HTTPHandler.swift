@@ -23,6 +23,12 @@ protocol HTTPHandler {
     /// down interrupts it instead of waiting for it.
     var isFeed: Bool { get }
 
+    /// The size of the results that the handler holds until the client has read them.
+    var heldBytes: Int { get }
+
+    /// The size of the `SharedPayloads` that the handler refers to.
+    var sharedBytes: Int { get }
+
     /// The handler that replaces this one after `endBody`, if the body has selected another.
     var successor: (any HTTPHandler)? { get }
 
@@ -78,6 +84,8 @@ extension HTTPHandler {
     var isCancelledByHalfClose: Bool { false }
 
     var isFeed: Bool { false }
+    var heldBytes: Int { 0 }
+    var sharedBytes: Int { 0 }
 
     var progress: IngestResult? { nil }
 

@@ -46,6 +46,7 @@ package struct HTTPSession {
     /// Whether `receive` must be called again when the node has capacity for more requests.
     package var isThrottled: Bool { exchange?.isThrottled == true }
 
+    package var memory: SessionMemory { exchange?.memory ?? SessionMemory() }
     /// Whether a request has begun and its response is not complete.
     package var hasRequest: Bool { exchange != nil }
 
@@ -204,7 +205,7 @@ package struct HTTPSession {
     }
 
     private mutating func finish(_ exchange: HTTPExchange, _ node: inout Node) {
-        exchange.call.release(.max, &node)
+        exchange.call.releaseMemory(&node)
         let call = exchange.call
         var record = HTTPRequestRecord(
             id: call.id, status: call.status ?? HTTPProblem.disconnected.status,

@@ -95,7 +95,7 @@ package struct ChangeJSONLinesEncoder {
     private mutating func begin(_ event: ChangeEvent, in buffer: inout IOBuffer) {
         switch event {
         case .change(let change): begin(change, in: &buffer)
-        case .hit(let hit): hits.startBatch(GrepBatch(stream: 0, hits: [hit]), elapsed: .zero)
+        case .hit(let hit): hits.startBatch(GrepBatch(stream: 0, hits: hit.list), elapsed: .zero)
         case .flush(let version):
             buffer.append(Self.record("flush") { $0.member("version", "\(version)") })
         case .gap(let gap):
@@ -119,7 +119,7 @@ package struct ChangeJSONLinesEncoder {
         guard let bytes = change.value else { return buffer.append(record) }
         // The value is the last member, so the record is left open.
         buffer.append(Array(record.dropLast("}\n".utf8.count)))
-        let isText = String(validating: bytes, as: UTF8.self) != nil
+        let isText = change.isText ?? (String(validating: bytes, as: UTF8.self) != nil)
         if isText { buffer.append(#","value":""#) } else { buffer.append(#","value_bytes":""#) }
         value = PartialValue(bytes: bytes, isText: isText)
     }

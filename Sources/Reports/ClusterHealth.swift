@@ -159,6 +159,9 @@ extension ClusterHealth.MemberHealth {
             json.member("keys", health.keys)
             json.member("memory", health.memory)
             json.member("memoryLimit", health.memoryLimit)
+            json.object("memoryUse") { json in
+                for use in health.memoryUses { json.member(use.name, use.bytes) }
+            }
         }
         if let activity = health?.activity {
             json.object("activity") { json in

@@ -48,6 +48,9 @@ package struct GrepJSONLinesEncoder {
     /// The approximate size of the current batch, in bytes.
     package var batchSize: Int { hits.size }
 
+    /// The memory of the current batch, which is freed once it has been written.
+    package var heldBytes: Int { hits.memory }
+
     /// Appends records until `buffer` holds `limit` bytes or the current batch is exhausted.
     package mutating func append(to buffer: inout IOBuffer, upTo limit: Int) {
         let hits = hits
@@ -75,7 +78,9 @@ package struct GrepJSONLinesEncoder {
                 nextHit += 1
             }
         }
-        if nextHit == hits.count { appendSummary(to: &buffer) }
+        guard nextHit == hits.count else { return }
+        (self.hits, nextHit) = (HitList(), 0)
+        appendSummary(to: &buffer)
     }
 
     private mutating func setEncodings(_ new: GrepEncodings) {

@@ -20,12 +20,15 @@ struct CollectionSearch {
     private var lastDecoded: (part: Int, elements: DecodedElements)?
     /// The forms that the elements in `lastDecoded` may have.
     private var forms: ValueForms = .plain
-    private var hit: DocumentHit
+    private var hit = HitList.Totals(matchingLines: 0)
+    /// The lines of the hit, as a block of `HitLineCodec`.
+    private var block: [UInt8] = []
 
     /// No more elements are selected, and no more context is added, after this many bytes. The hit
-    /// is then too large for a frame already, so the node truncates it and reports the result as
-    /// incomplete.
-    private static let maxSelectedBytes = 17 << 20
+    /// is then too large for a frame already, so it is truncated and the result is incomplete.
+    private static let maxSelectedBytes = HitList.maxHitBytes + (1 << 20)
+    /// The least that the encoding adds to an element, except to the first few thousand.
+    private static let lineOverhead = 7
 
     init(
         _ reader: CollectionReader, _ query: GrepQuery, at time: WallTime,
@@ -34,24 +37,24 @@ struct CollectionSearch {
         self.reader = reader
         (self.query, self.time) = (query, time)
         self.position = position?.key == reader.key ? position : nil
-        hit = DocumentHit(key: reader.key, version: reader.version, matchingLines: 0)
     }
 
-    /// Returns the collection's hit, or nil if it has none or a chunk is missing. The node has
+    /// Appends the hit, or returns false if there is none or a chunk is missing. The node has
     /// reported the partition of a missing chunk before the search started. If an element is
     /// unreadable, there is a hit even without matching lines.
     ///
     /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
     mutating func run(
-        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<Key>?
-    ) -> DocumentHit? {
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<Key>?,
+        into hits: inout HitList
+    ) -> Bool {
         let limit = matcher.maxHits(after: position)
         let resumeLine = position?.line ?? 0
         for index in reader.parts.indices where hit.matchingLines < limit {
             let part = reader.parts[index]
             if part.lines.upperBound - 1 <= resumeLine { continue }
             if let chunk = part.chunk, candidates?.contains(chunk) == false { continue }
-            guard let decoded = decode(index, &matcher, &locator) else { return nil }
+            guard let decoded = decode(index, &matcher, &locator) else { return false }
             select(from: decoded, of: part, upTo: limit, &matcher)
             if selectedBytes > Self.maxSelectedBytes { break }
         }
@@ -60,9 +63,11 @@ struct CollectionSearch {
             hit.matchingLines =
                 hit.matchingLines == 0 && passesFilter && !hit.encodings.isUnreadable ? 1 : 0
         }
-        guard hit.matchingLines > 0 else { return hit.encodings.isUnreadable ? hit : nil }
-        guard query.output == .lines else { return hit }
-        return collectLines(&matcher, &locator) ? hit : nil
+        guard hit.matchingLines > 0 || hit.encodings.isUnreadable,
+            selected.isEmpty || collectLines(&matcher, &locator), !matcher.isStopped
+        else { return false }
+        hits.append(reader.key, version: reader.version, hit, block: block)
+        return true
     }
 
     /// Decodes a part. Returns nil if its chunk is missing or the search was stopped.
@@ -128,7 +133,8 @@ struct CollectionSearch {
             hit.matchingLines += 1
             if query.output == .lines {
                 selected.append(number)
-                selectedBytes += (found?.text.bytes.count ?? element.range.count) + 1
+                selectedBytes +=
+                    (found?.text.bytes.count ?? element.range.count) + Self.lineOverhead
             } else if query.output == .matchCounts {
                 let lines = found?.text.bytes ?? decoded.lines(of: element)
                 hit.matches += max(1, matcher.matchRanges(in: lines).count)
@@ -148,7 +154,6 @@ struct CollectionSearch {
         var window = ContextWindow(selected, query, after: position)
         let isAtLimit = hit.matchingLines == matcher.maxHits(after: position)
         let lastSelected = selected.last ?? 0
-        var bytes = 0
         for (index, part) in reader.parts.enumerated() {
             guard window.overlaps(part.lines) else { continue }
             guard let decoded = decode(index, &matcher, &locator) else { return false }
@@ -156,22 +161,25 @@ struct CollectionSearch {
                 let number = part.lines.lowerBound + element.line
                 guard window.overlaps(number..<number + 1) else { continue }
                 var isMatch = window.isSelected(number)
-                guard isMatch || bytes <= Self.maxSelectedBytes else { continue }
+                guard isMatch || block.count <= Self.maxSelectedBytes else { continue }
                 let text = text(of: element, in: decoded, &matcher)?.text.bytes
                 let lines = text ?? decoded.lines(of: element)
-                bytes += lines.count
                 // As in a string, trailing context that matches is marked but not counted.
                 if isAtLimit, number > lastSelected {
                     let isEmpty = matcher.matchingLineOffsets(in: lines).isEmpty
                     isMatch = isEmpty == query.options.inverted
                 }
-                let line = DocumentHit.Line(
-                    element: text ?? Array(decoded.text[element.range]), number: number,
-                    offset: part.offset + element.offset, isMatch: isMatch,
-                    matches: isMatch == query.options.inverted ? [] : matcher.matchRanges(in: lines)
-                )
-                if window.isSelected(number) { hit.matches += line.matches.count }
-                hit.lines.append(line)
+                var matches =
+                    isMatch == query.options.inverted
+                    ? PackedMatches() : matcher.matchRanges(in: lines)
+                if window.isSelected(number) { hit.matches += matches.count }
+                let shown = (text ?? Array(decoded.text[element.range])).escapingLineFeeds(&matches)
+                shown.withUnsafeBytes {
+                    HitLineCodec.append(
+                        number: number, offset: part.offset + element.offset, text: $0,
+                        isMatch: isMatch, matches: matches, hasLineFeed: true, to: &block)
+                }
+                if isMatch, block.count > Self.maxSelectedBytes { return true }
             }
         }
         return true
@@ -221,25 +229,22 @@ extension DecodedElements {
     }
 }
 
-extension DocumentHit.Line {
-    /// Creates the line that shows an element. A line feed in the element is shown as `\n`, and the
+extension [UInt8] {
+    /// Returns the line that shows an element. A line feed in the element is shown as `\n`, and the
     /// ranges of the matches move accordingly.
-    fileprivate init(
-        element: [UInt8], number: Int, offset: Int, isMatch: Bool, matches: [Range<Int>]
-    ) {
-        self.init(number: number, offset: offset, text: element, isMatch: isMatch, matches: matches)
-        guard element.contains(10) else { return }
-        bytes = []
-        var next = 0
-        let lines = element.split(separator: 10, omittingEmptySubsequences: false)
-        for (shift, line) in lines.enumerated() {
-            if shift > 0 { bytes += #"\n"#.utf8 }
-            bytes += line
-            while next < matches.count, matches[next].lowerBound <= line.endIndex {
-                let match = matches[next]
-                self.matches[next] = match.lowerBound + shift..<match.upperBound + shift
-                next += 1
-            }
+    fileprivate func escapingLineFeeds(_ matches: inout PackedMatches) -> [UInt8] {
+        guard contains(10) else { return self }
+        var (moved, offset, shift) = (PackedMatches(), 0, 0)
+        matches.forEachRange { match in
+            shift += self[offset..<match.lowerBound].count(where: { $0 == 10 })
+            offset = match.lowerBound
+            moved.append(offset + shift..<match.upperBound + shift)
         }
+        matches = moved
+        var line: [UInt8] = []
+        for byte in self {
+            if byte == 10 { line += #"\n"#.utf8 } else { line.append(byte) }
+        }
+        return line
     }
 }

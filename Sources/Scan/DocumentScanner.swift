@@ -55,7 +55,7 @@ struct DocumentScanner {
     init(_ task: SearchTask) throws(PatternError) {
         self.task = task
         selector = DocumentSelector(task.query)
-        matcher = try LineMatcher(task.query)
+        matcher = try LineMatcher(task.query, maxHitBytes: HitList.maxHitBytes)
         requiresMatchingLine = task.query.requiresMatchingLine
         countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine
         hasFilter = task.query.filter.jsonPath != nil
@@ -245,20 +245,22 @@ struct DocumentScanner {
     /// Searches a collection for `task`, which may be a later task that shares this scan.
     ///
     /// - Parameter wasScanned: Whether a scan has inspected all chunks and ruled some of them out.
+    /// - Returns: Whether a hit was appended.
     mutating func searchCollection(
-        _ record: RecordView, for task: SearchTask, wasScanned: Bool
-    ) -> DocumentHit? {
+        _ record: RecordView, for task: SearchTask, wasScanned: Bool, into hits: inout HitList
+    ) -> Bool {
         work.documents += 1
         if task.query.selectsEveryDocument {
-            let key = Key(Array(record.key))
-            return DocumentHit(key: key, version: record.version, matchingLines: 1)
+            hits.append(key: record.key, version: record.version, matchingLines: 1)
+            return true
         }
-        guard let reader = CollectionReader(record, &locator) else { return nil }
+        guard let reader = CollectionReader(record, &locator) else { return false }
         var search = CollectionSearch(reader, task.query, at: task.time, after: task.position)
-        let hit = search.run(&matcher, &locator, candidates: wasScanned ? collections.chunks : nil)
+        let isHit = search.run(
+            &matcher, &locator, candidates: wasScanned ? collections.chunks : nil, into: &hits)
         if !wasScanned || countsChunksWhenSearched {
             work.scannedBytes += UInt64(search.reader.chunkBytes)
         }
-        return hit
+        return isHit
     }
 }

@@ -25,6 +25,12 @@ package struct SearchScheduler {
         /// The time of the last report sent for this search.
         var lastReportTime: Instant
         var batchLimit: BatchLimit
+
+        /// Whether a batch may be produced. A large one must have been requested.
+        var hasCredit: Bool {
+            let isLarge = (task.allowance ?? 0) > SearchTask.maxPrefetchBytes
+            return credit > (isLarge ? SearchScheduler.prefetchBatches : 0)
+        }
     }
 
     /// One scan whose first batch is delivered to several identical searches.
@@ -78,7 +84,7 @@ package struct SearchScheduler {
     package init() {}
 
     /// Whether any search has credit for another batch.
-    package var hasWork: Bool { subscribers.values.contains { $0.credit > 0 } }
+    package var hasWork: Bool { subscribers.values.contains { $0.hasCredit } }
 
     package mutating func submit(_ task: SearchTask, now: Instant) {
         let key = SharingKey(task)
@@ -113,7 +119,8 @@ package struct SearchScheduler {
     }
 
     /// Grants a search credit for one more batch.
-    package mutating func requestBatch(_ id: UInt64) {
+    package mutating func requestBatch(_ id: UInt64, allowance: Int? = nil) {
+        subscribers[id]?.task.allowance = allowance
         guard let credit = subscribers[id]?.credit, credit <= Self.prefetchBatches else { return }
         subscribers[id]?.credit = credit + 1
     }
@@ -169,7 +176,7 @@ package struct SearchScheduler {
         clock: () -> Instant, isCancelled: (UInt64) -> Bool = { _ in false }
     ) -> [SearchResultBatch] {
         guard
-            let index = order.firstIndex(where: { subscribers[$0].map { $0.credit > 0 } ?? false }),
+            let index = order.firstIndex(where: { subscribers[$0].map { $0.hasCredit } ?? false }),
             let subscriber = subscribers[order[index]]
         else { return [] }
         let id = order.remove(at: index)
@@ -186,7 +193,7 @@ package struct SearchScheduler {
     /// because the coordinator treats silence as a failure.
     private mutating func heartbeats(now: Instant) -> [SearchResultBatch] {
         order.filter { id in
-            subscribers[id].map { $0.credit > 0 && $0.lastReportTime + Self.timeSlice <= now }
+            subscribers[id].map { $0.hasCredit && $0.lastReportTime + Self.timeSlice <= now }
                 ?? false
         }.map { id in
             spendCredit(id)
@@ -232,7 +239,9 @@ extension SearchScheduler {
                 search = started
             } else {
                 search = try SnapshotSearch(scan.task)
-                search.limitBatches(to: BatchLimit(maximum: scan.task.maxBatchDocuments).documents)
+                search.limitBatches(
+                    to: BatchLimit(maximum: scan.task.maxBatchDocuments).documents,
+                    allowance: scan.task.allowance)
             }
         } catch {
             // The pattern does not compile here although it did on the coordinator, so the two
@@ -252,7 +261,9 @@ extension SearchScheduler {
         scans[scanID]?.workTime += clock() - start
         scans[scanID]?.hasStarted = true
         scanStates[scanID] = search
-        guard !report.hits.isEmpty || report.state.isFinal else { return progressReports(scanID) }
+        guard !report.hits.isEmpty || report.state.isFinal || report.neededBytes > 0 else {
+            return progressReports(scanID)
+        }
         report.work.nanoseconds = 0
         scans[scanID]?.firstReport = report
         return waiting(scan).flatMap { fork($0) }
@@ -268,7 +279,7 @@ extension SearchScheduler {
     }
 
     private func waiting(_ scan: SharedScan) -> [UInt64] {
-        scan.subscribers.filter { subscribers[$0].map { $0.credit > 0 } ?? false }
+        scan.subscribers.filter { subscribers[$0].map { $0.hasCredit } ?? false }
     }
 
     /// Gives a search its own copy of the scan that it shared with identical searches, and delivers
@@ -293,7 +304,8 @@ extension SearchScheduler {
         let start = clock()
         let delay = start - subscribers[id]!.lastReportTime
         subscribers[id]!.batchLimit.record(delay: delay)
-        search.limitBatches(to: subscribers[id]!.batchLimit.documents)
+        search.limitBatches(
+            to: subscribers[id]!.batchLimit.documents, allowance: subscribers[id]!.task.allowance)
         let report = search.report(
             shouldStop: { clock() >= deadline || isCancelled(id) },
             shouldYield: { clock() >= start + Self.timeSlice })

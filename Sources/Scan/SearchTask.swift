@@ -23,6 +23,11 @@ package struct SearchTask: Sendable {
     /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
     /// retraction.
     package var newerVersions: [NewerVersion]?
+    /// The memory that the coordinator has reserved for one batch, in bytes; nil for no limit.
+    package var allowance: Int?
+
+    /// The largest allowance with which a batch is produced before it is requested.
+    package static let maxPrefetchBytes = 2 << 20
 
     package init(
         id: UInt64, query: GrepQuery, partitions: PartitionSet, after: Key? = nil,
@@ -96,6 +101,10 @@ package struct SearchResultBatch: Sendable {
     /// Whether a search in progress has used up its byte budget, so that hits may be missing among
     /// these. A page may end before the final state reports it.
     package var isBudgetExhausted = false
+    /// Whether lines of the last document were dropped to fit the batch into a frame.
+    package var isTruncated = false
+    /// The size of the next hit if it did not fit into the allowance, or else 0.
+    package var neededBytes = 0
     /// Work statistics. Set only in the final report.
     package var work = SearchStats()
     /// The serial number of a segment that the search found corrupt on disk.

@@ -15,6 +15,11 @@ package struct SnapshotSearch {
     private var documents = 0
     /// The number of `documents` that are only reported as unreadable, and fill no page.
     private var unreadable = 0
+    /// The document whose hit exceeded the allowance and is built again, and the size of that hit.
+    private var postponed: MatchedDocument?
+    private var neededBytes = 0
+    /// Whether the last hit of the current batch was truncated.
+    private var isTruncated = false
 
     /// The target size of one batch, in bytes.
     private static let batchBytes = 256 << 10
@@ -38,7 +43,10 @@ package struct SnapshotSearch {
         withoutActuallyEscaping(shouldStop) { shouldStop in
             scanner.matcher.shouldStop = shouldStop
             defer { scanner.matcher.shouldStop = nil }
-            let report = nextReport(shouldStop: shouldStop, shouldYield: shouldYield)
+            isTruncated = false
+            var report = nextReport(shouldStop: shouldStop, shouldYield: shouldYield)
+            (report.isTruncated, report.neededBytes) = (isTruncated, neededBytes)
+            scanner.matcher.trimBuffers()
             guard let corruptSegment = scanner.corruptSegment else {
                 return report
             }
@@ -54,6 +62,8 @@ package struct SnapshotSearch {
     ) -> SearchResultBatch {
         // There is nothing to search if this node rejected every requested partition.
         if task.partitions.isEmpty { return finalReport(.complete) }
+        if neededBytes > allowance { return SearchResultBatch(id: task.id, state: .inProgress) }
+        neededBytes = 0
         if let versions = task.newerVersions {
             return nextBatch(of: versions, shouldStop: shouldStop, shouldYield: shouldYield)
         }
@@ -63,21 +73,31 @@ package struct SnapshotSearch {
     private mutating func nextBatchOfMatches(
         shouldStop: () -> Bool, shouldYield: () -> Bool
     ) -> SearchResultBatch {
-        var batch = Batch(maxHits: maxBatchDocuments)
+        var batch = Batch(maxHits: maxBatchDocuments, maxBytes: maxBatchBytes)
         var isStopped = shouldStop()
         func poll() -> Bool {
             isStopped = isStopped || shouldStop()
             return isStopped || shouldYield()
         }
         var steps = 0
-        scanning: while !isStopped, !batch.isFull {
+        scanning: while !isStopped, !batch.isFull, !isTruncated {
             if limitReached { return finalReport(finalState, batch.hits) }
-            switch matches.next(&scanner, poll) {
+            let step: MatchIterator.Step =
+                if let match = postponed.take() { .match(match) } else {
+                    matches.next(&scanner, poll)
+                }
+            switch step {
             case .interrupted: break scanning
             case .end: return finalReport(finalState, batch.hits)
             case .match(let match):
+                let counted = (scanner.work.documents, scanner.work.scannedBytes)
                 guard addHit(of: match, to: &batch) else {
                     return finalReport(.byteLimitReached, batch.hits)
+                }
+                if neededBytes > 0 {
+                    (scanner.work.documents, scanner.work.scannedBytes) = counted
+                    postponed = match
+                    break scanning
                 }
                 steps += 1
                 let isLong =
@@ -90,7 +110,9 @@ package struct SnapshotSearch {
             }
         }
         if isStopped || scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
-        if limitReached || matches.isExhausted { return finalReport(finalState, batch.hits) }
+        if postponed == nil, limitReached || matches.isExhausted {
+            return finalReport(finalState, batch.hits)
+        }
         var report = SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
         report.isBudgetExhausted = scanner.isBudgetExhausted
         return report
@@ -100,11 +122,10 @@ package struct SnapshotSearch {
     private mutating func nextBatch(
         of versions: [NewerVersion], shouldStop: () -> Bool, shouldYield: () -> Bool
     ) -> SearchResultBatch {
-        var batch = Batch(maxHits: maxBatchDocuments)
-        while nextDocument < versions.count, !batch.isFull {
+        var batch = Batch(maxHits: maxBatchDocuments, maxBytes: maxBatchBytes)
+        while nextDocument < versions.count, !batch.isFull, !isTruncated {
             if shouldStop() { return finalReport(.timedOut, batch.hits) }
             let newer = versions[nextDocument]
-            nextDocument += 1
             let count = batch.hits.count
             if let location = newer.location {
                 guard let record = scanner.record(at: location) else {
@@ -117,7 +138,12 @@ package struct SnapshotSearch {
                 }
                 if scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
             }
-            if batch.hits.count == count { add(newer.retraction, to: &batch) }
+            if batch.hits.count == count, neededBytes == 0 {
+                batch.hits.append(newer.retraction)
+                countLastHit(of: &batch)
+            }
+            if neededBytes > 0 { break }
+            nextDocument += 1
             if shouldYield() { break }
         }
         guard nextDocument < versions.count else { return finalReport(.complete, batch.hits) }
@@ -145,24 +171,34 @@ package struct SnapshotSearch {
         return copy
     }
 
-    /// Sets the maximum number of documents in the following batches.
-    mutating func limitBatches(to documents: Int) { task.maxBatchDocuments = documents }
+    /// Sets the maximum number of documents in the following batches, and their maximum size.
+    mutating func limitBatches(to documents: Int, allowance: Int?) {
+        (task.maxBatchDocuments, task.allowance) = (documents, allowance)
+    }
+
+    private var allowance: Int { task.allowance ?? .max }
+
+    /// The size at which a batch ends. Half of the allowance is left for its last hit.
+    private var maxBatchBytes: Int { min(Self.batchBytes, allowance / 2 + 1) }
 
     private struct Batch {
         var hits = HitList()
         let maxHits: Int
+        let maxBytes: Int
 
-        var isFull: Bool { hits.isFull(maxBytes: SnapshotSearch.batchBytes, maxHits: maxHits) }
+        var isFull: Bool { hits.isFull(maxBytes: maxBytes, maxHits: maxHits) }
     }
 
-    private mutating func add(_ hit: DocumentHit?, to batch: inout Batch) {
-        guard let hit, !scanner.matcher.isStopped else { return }
-        batch.hits.append(hit)
-        countLastHit(of: &batch)
-    }
-
+    /// Counts the last hit, or removes it and sets `neededBytes` if it exceeds the allowance.
     private mutating func countLastHit(of batch: inout Batch) {
-        batch.hits.anticipate(maxBytes: Self.batchBytes, maxHits: batch.maxHits)
+        isTruncated = batch.hits.truncateLast(to: HitList.maxHitBytes)
+        let memory = batch.hits.memory
+        guard memory <= allowance else {
+            batch.hits.removeLast()
+            (neededBytes, isTruncated) = (memory - batch.hits.memory, false)
+            return
+        }
+        batch.hits.anticipate(maxBytes: batch.maxBytes, maxHits: batch.maxHits)
         let lines = batch.hits.entries[batch.hits.count - 1].totals.matchingLines
         matchingLines += lines
         documents += 1
@@ -207,7 +243,11 @@ package struct SnapshotSearch {
         } else if record.holdsElements {
             let needsBudget = record.contentType.isChunked && scanner.countsChunksWhenSearched
             guard !needsBudget || scanner.hasBudgetLeft() else { return false }
-            add(scanner.searchCollection(record, for: task, wasScanned: wasScanned), to: &batch)
+            if scanner.searchCollection(
+                record, for: task, wasScanned: wasScanned, into: &batch.hits)
+            {
+                countLastHit(of: &batch)
+            }
         } else if wasScanned, scanner.matcher.needsOnlyLineCount(record.value) {
             batch.hits.append(
                 key: record.key, version: record.version, matchingLines: match.lineCount)
@@ -231,13 +271,12 @@ package struct SnapshotSearch {
     private mutating func search(
         _ record: RecordView, forms: ValueForms? = nil, into batch: inout Batch
     ) {
-        if record.holdsElements, task.query.target != .keys {
-            return add(scanner.searchCollection(record, for: task, wasScanned: false), to: &batch)
-        }
-        let isHit = scanner.matcher.search(
-            value: record.value, forms: forms, key: record.key, version: record.version,
-            after: task.position,
-            into: &batch.hits)
+        let isHit =
+            record.holdsElements && task.query.target != .keys
+            ? scanner.searchCollection(record, for: task, wasScanned: false, into: &batch.hits)
+            : scanner.matcher.search(
+                value: record.value, forms: forms, key: record.key, version: record.version,
+                after: task.position, into: &batch.hits)
         if isHit { countLastHit(of: &batch) }
     }
 }

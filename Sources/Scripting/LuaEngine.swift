@@ -14,9 +14,7 @@ extension NodeScriptEngine {
 /// interpreter, which keeps them in compiled form. It is replaced after a run that could affect
 /// later ones (design decision 0092).
 final class LuaEngine: ScriptEngine {
-    /// Limits a script to a few tenths of a second, because it blocks the node's thread.
-    private static let maxInstructions: Int32 = 20_000_000
-    private static let maxMemory = 32 << 20
+    static let maxMemory = 32 << 20
     private static let outOfMemory = "OOM not enough memory to start the Lua interpreter"
     private static let maxInterpreters = 8
 
@@ -38,8 +36,7 @@ final class LuaEngine: ScriptEngine {
                 lua, state, isCompiled in
                 guard isCompiled else { return run.errorReply(state) }
                 let reply = run.execute(in: lua, state, keys: keys, arguments: arguments)
-                if let result = run.result { context = result }
-                context.scriptInstructions += Int(grepvine_lua_steps(lua))
+                context.endScript(run.context, keepsWrites: run.hasReturned)
                 return reply
             }
             return reply ?? .error(Self.outOfMemory)
@@ -83,8 +80,11 @@ final class LuaEngine: ScriptEngine {
         let version = ServerVersion.redisVersion
         // `redis.REDIS_VERSION_NUM` has one byte per version component.
         let number = version.split(separator: ".").reduce(0) { $0 << 8 | (Int32($1) ?? 0) }
-        return grepvine_lua_open(Self.maxMemory, Self.maxInstructions, version, number) {
+        let call: grepvine_lua_call = {
             Unmanaged<LuaScriptRun>.fromOpaque($0!).takeUnretainedValue().call($1!, $2)
+        }
+        return grepvine_lua_open(Self.maxMemory, version, number, call) {
+            Unmanaged<LuaScriptRun>.fromOpaque($0!).takeUnretainedValue().spend(Int($1)) ? 1 : 0
         }
     }
 }

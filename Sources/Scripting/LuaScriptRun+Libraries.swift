@@ -115,7 +115,9 @@ extension LuaScriptRun {
     private func unpack(
         _ reader: inout MsgpackReader, _ state: OpaquePointer
     ) throws(MsgpackError) {
-        guard lua_checkstack(state, 4) == 1 else { throw .tooDeep }
+        // The allocator has no limit during this call, and one byte can become a table.
+        let hasMemory = Int(lua_gc(state, LUA_GCCOUNT, 0)) < 2 * LuaEngine.maxMemory / 1024
+        guard hasMemory, spend(4), lua_checkstack(state, 4) == 1 else { throw .tooDeep }
         switch try reader.nextKind() {
         case .null:
             try reader.readNil()

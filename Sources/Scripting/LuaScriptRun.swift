@@ -9,9 +9,9 @@ final class LuaScriptRun {
     /// Maximum nesting depth of tables in a script's reply.
     private static let maxReplyDepth = 7
     private static let maxReplyElements = 1 << 20
-    private static let maxReplyBytes = 64 << 20
 
-    private var context: TransactionContext
+    private let maxReplyBytes: Int
+    private(set) var context: TransactionContext
     /// Number of elements converted for the reply so far. Shared or cyclic tables could otherwise
     /// make the reply arbitrarily large.
     private var replyElements = 0
@@ -20,17 +20,17 @@ final class LuaScriptRun {
     /// Whether the script has called `redis.setresp(3)`.
     var usesRESP3 = false
     /// Whether the script ran to its end without raising an error.
-    private var hasReturned = false
+    private(set) var hasReturned = false
     private let assume: ScriptAssumption
 
     init(_ context: TransactionContext, _ assume: @escaping ScriptAssumption) {
         self.context = context
         self.assume = assume
+        maxReplyBytes = min(context.context.maxReplySize, context.meter.allowance)
     }
 
-    /// The context after the run; nil if the script raised an error, which discards its writes. A
-    /// script that returns an error reply keeps them.
-    var result: TransactionContext? { hasReturned || context.missingInput != nil ? context : nil }
+    /// Counts work. Returns false if the run will be discarded, and so need not continue.
+    func spend(_ steps: Int) -> Bool { context.meter.spend(steps) && context.missingInput == nil }
 
     /// Runs the function on top of the stack with the given `KEYS` and `ARGV`.
     func execute(
@@ -41,10 +41,11 @@ final class LuaScriptRun {
         push(strings: arguments, state)
         guard grepvine_lua_run(lua) == 0 else { return errorReply(state) }
         let reply = reply(-1, state, depth: 0)
-        guard replyBytes <= Self.maxReplyBytes else {
+        guard replyBytes <= maxReplyBytes else {
+            if replyBytes <= context.context.maxReplySize { context.meter.exceed(.allowance) }
             return .error(
-                "ERR script reply exceeds the limit of \(Self.maxReplyBytes) bytes; nothing was"
-                    + " written")
+                "ERR script reply exceeds the limit of \(context.context.maxReplySize) bytes;"
+                    + " nothing was written")
         }
         hasReturned = true
         return reply
@@ -100,6 +101,9 @@ final class LuaScriptRun {
         while case .keys(let keys)? = context.missingInput, let values = assume(keys) {
             context.assume(values, for: keys)
             reply = context.performInScript(command)
+        }
+        if reply.size > LuaEngine.maxMemory {
+            reply = .error("ERR script exceeded the memory limit")
         }
         if case .error(let text) = reply {
             push(Array(text.utf8), state)
@@ -215,7 +219,7 @@ final class LuaScriptRun {
     /// Copies a string for the reply. Once the reply is too large, it only counts the bytes.
     private func replyString(_ index: Int32, _ state: OpaquePointer) -> [UInt8] {
         replyBytes += lua_objlen(state, index)
-        return replyBytes > Self.maxReplyBytes ? [] : string(index, state)
+        return replyBytes > maxReplyBytes ? [] : string(index, state)
     }
 
     private func table(_ index: Int32, _ state: OpaquePointer, depth: Int) -> CommandReply {

@@ -58,6 +58,9 @@ package struct HitMerger: Sendable {
     /// earlier key.
     package func hasBufferedHits(_ source: Int) -> Bool { !sources[source].isEmpty }
 
+    /// Returns the size of a source's latest batch, which is kept until the next one arrives.
+    package func memory(of source: Int) -> Int { sources[source].hits.memory }
+
     /// The number of hits buffered because another source might deliver an earlier key.
     package var bufferedCount: Int { sources.reduce(0) { $0 + $1.hits.count - $1.next } }
 
@@ -73,11 +76,13 @@ package struct HitMerger: Sendable {
             if source.isEmpty, follows, ascends {
                 (source.hits, source.last) = (hits, hits.lastKey)
             } else {
-                source.hits = HitList(Array(source.hits[source.next...]))
-                for hit in hits where source.last.map({ $0 < hit.key }) ?? true {
-                    source.hits.append(hit)
-                    source.last = hit.key
+                var kept = HitList()
+                for hit in source.next..<source.hits.count { kept.append(hit, of: source.hits) }
+                for hit in hits.indices where source.last.map({ $0 < hits.key(at: hit) }) ?? true {
+                    kept.append(hit, of: hits)
+                    source.last = kept.lastKey
                 }
+                source.hits = kept
             }
             source.next = !source.hits.isEmpty && source.hits.key(at: 0) == lastKey ? 1 : 0
         }

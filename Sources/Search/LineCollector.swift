@@ -13,6 +13,8 @@ struct LineCollector {
     private(set) var pendingContext = 0
     private let contextBefore: Int
     private let contextAfter: Int
+    /// Once `block` exceeds this size, only the hit line whose context has begun is still added.
+    private let maxBytes: Int
     private var hitLines: HitLineIterator
     /// The offset of the first line not yet collected or skipped. `lineNumber` is that line's
     /// 1-based number.
@@ -24,7 +26,8 @@ struct LineCollector {
     /// The end offset of the after-context that earlier pages returned.
     private var shownContextEnd = 0
 
-    init(_ query: borrowing GrepQuery, afterLine line: Int = 0) {
+    init(_ query: borrowing GrepQuery, afterLine line: Int = 0, maxBytes: Int = .max) {
+        self.maxBytes = maxBytes
         contextBefore = query.contextBefore
         contextAfter = query.contextAfter
         hitLines = HitLineIterator(isInverted: query.options.inverted)
@@ -36,7 +39,9 @@ struct LineCollector {
     ) {
         if resumeLine > 0, index == 0 { unsafe skipReturnedLines(in: bytes) }
         let start = index
-        while hits < limit, let line = unsafe hitLines.next(in: bytes, &finder) {
+        while hits < limit, block.count <= maxBytes,
+            let line = unsafe hitLines.next(in: bytes, &finder)
+        {
             if line.lowerBound < start { continue }
             while pendingContext > 0, index < line.lowerBound {
                 unsafe addContext(of: bytes, &finder)
@@ -49,7 +54,7 @@ struct LineCollector {
             if !hitLines.isInverted { matches += finder.spans.count }
             pendingContext = contextAfter
         }
-        while pendingContext > 0, index < bytes.count {
+        while pendingContext > 0, index < bytes.count, block.count <= maxBytes {
             unsafe addTrailing(of: bytes, isPastLimit: hits == limit, &finder)
             pendingContext -= 1
         }
@@ -61,6 +66,16 @@ struct LineCollector {
         let lines = unsafe block.withUnsafeBytes { unsafe HitLineCodec.decode($0) }
         guard let lines else { preconditionFailure("the collected lines are malformed") }
         return lines
+    }
+
+    /// The offset after the line feed of each collected line.
+    var lineEnds: [Int] {
+        unsafe block.withUnsafeBytes { block in
+            var reader = unsafe HitLineReader(block)
+            var ends: [Int] = []
+            while let line = reader.next() { unsafe ends.append(line.offset + line.text.count + 1) }
+            return ends
+        }
     }
 
     /// Skips the lines that earlier pages returned. The after-context of the last one is not
@@ -102,6 +117,9 @@ struct LineCollector {
         _ line: Range<Int>, of bytes: UnsafeRawBufferPointer, isMatch: Bool,
         _ finder: inout LineFinder
     ) {
+        defer { lineNumber += 1 }
+        index = min(line.upperBound + 1, bytes.count)
+        guard isMatch || block.count <= maxBytes else { return }
         let hasSpans = isMatch != hitLines.isInverted
         if hasSpans {
             unsafe finder.findSpans(in: bytes, from: line.lowerBound, to: line.upperBound)
@@ -109,10 +127,9 @@ struct LineCollector {
         unsafe HitLineCodec.append(
             number: lineNumber, offset: line.lowerBound,
             text: UnsafeRawBufferPointer(rebasing: bytes[line]), isMatch: isMatch,
-            matches: hasSpans ? finder.spans : [], hasLineFeed: line.upperBound < bytes.count,
+            matches: hasSpans ? finder.spans : PackedMatches(),
+            hasLineFeed: line.upperBound < bytes.count,
             to: &block)
-        lineNumber += 1
-        index = min(line.upperBound + 1, bytes.count)
     }
 
     /// Returns the start offset of a hit's before-context, excluding lines that were already

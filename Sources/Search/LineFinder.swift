@@ -38,7 +38,7 @@ struct LineFinder: Sendable {
     /// Storage that `HitLineIterator` reuses for every document.
     var spareOffsets: [Int] = []
     /// The result of the last call of `findSpans`.
-    private(set) var spans: [Range<Int>] = []
+    var spans = PackedMatches()
 
     /// Work counters of the automata, for tests of the complexity bounds.
     struct Work: Hashable, Sendable {
@@ -51,6 +51,12 @@ struct LineFinder: Sendable {
         Work(
             dfa: dfa?.work ?? .init(), simulatedScalars: nfa?.scalars ?? 0,
             hasGivenUp: hasGivenUp)
+    }
+
+    /// A cache that has been flushed keeps its capacity.
+    var cacheBytes: Int {
+        let forward = dfa.map { $0.work.flushes > 0 ? LazyDFA.cacheLimit : $0.cacheBytes }
+        return (forward ?? 0) + (spanFinder?.cacheBytes ?? 0)
     }
 
     /// Whether the lazy DFA has been abandoned for the slower NFA.
@@ -292,8 +298,8 @@ struct LineFinder: Sendable {
         // A carriage return that belongs to the line terminator is never part of a match.
         let hasReturn = unsafe endsLinesWithCRLF && lineEnd > start && bytes[lineEnd - 1] == 13
         let end = hasReturn ? lineEnd - 1 : lineEnd
+        spans.removeAll()
         if case .literal(let scanner) = strategy {
-            spans.removeAll(keepingCapacity: true)
             var index = start
             while let offset = unsafe scanner.first(in: bytes, from: index, to: end) {
                 spans.append(offset - start..<offset - start + scanner.maxLength)
@@ -303,12 +309,10 @@ struct LineFinder: Sendable {
         }
         if isEmptyPattern {
             if hasJSONPath { return }
-            // The ranges of the previous line differ only in their number.
-            while spans.count <= end - start { spans.append(spans.count..<spans.count) }
-            spans.removeLast(spans.count - (end - start + 1))
+            for offset in 0...end - start { spans.append(offset..<offset) }
             return
         }
         if spanFinder == nil { spanFinder = MatchSpanFinder(automaton) }
-        spans = unsafe spanFinder?.spans(in: bytes, from: start, to: end, &poller) ?? []
+        unsafe spanFinder?.find(&spans, in: bytes, from: start, to: end, &poller)
     }
 }

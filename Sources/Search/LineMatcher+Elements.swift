@@ -16,14 +16,16 @@ extension LineMatcher {
     }
 
     /// Returns the ranges of the matches in all lines, in ascending order.
-    package mutating func matchRanges(in text: [UInt8]) -> [Range<Int>] {
+    package mutating func matchRanges(in text: [UInt8]) -> PackedMatches {
         unsafe splitAtNUL(text).withUnsafeBytes { bytes in
             var lines = HitLineIterator(isInverted: false)
-            var ranges: [Range<Int>] = []
+            var ranges = PackedMatches()
             while let line = unsafe lines.next(in: bytes, &finder) {
                 let start = line.lowerBound
                 unsafe finder.findSpans(in: bytes, from: start, to: line.upperBound)
-                ranges += finder.spans.map { start + $0.lowerBound..<start + $0.upperBound }
+                finder.spans.forEachRange {
+                    ranges.append(start + $0.lowerBound..<start + $0.upperBound)
+                }
             }
             return ranges
         }

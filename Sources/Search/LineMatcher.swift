@@ -17,9 +17,12 @@ package struct LineMatcher: Sendable {
     private var position: (line: Int, matchingLines: Int)?
     /// The lines found in the current document, as a block of `HitLineCodec`.
     private var block: [UInt8] = []
+    /// The search of a document ends once its encoded lines exceed this size. The caller must
+    /// truncate or discard such a hit.
+    private let maxHitBytes: Int
 
-    package init(_ query: GrepQuery) throws(PatternError) {
-        self.query = query
+    package init(_ query: GrepQuery, maxHitBytes: Int = .max) throws(PatternError) {
+        (self.query, self.maxHitBytes) = (query, maxHitBytes)
         if let path = query.filter.jsonPath { jsonFilter = try JSONFilter(path) }
         finder = try LineFinder(query)
     }
@@ -39,6 +42,16 @@ package struct LineMatcher: Sendable {
     package mutating func adapt(to sample: ByteSample) {
         finder.adapt(to: sample)
         jsonFilter.adapt(to: sample)
+    }
+
+    /// The approximate memory of the DFA caches in bytes.
+    package var cacheBytes: Int { mutating get { finder.cacheBytes } }
+
+    /// Frees the buffers that a large hit has left, so that an idle matcher is small.
+    package mutating func trimBuffers() {
+        if block.capacity > 32 << 10 { block = [] }
+        if finder.spans.bytes.capacity > 32 << 10 { finder.spans = PackedMatches() }
+        if finder.spareOffsets.capacity > 4 << 10 { finder.spareOffsets = [] }
     }
 
     /// Returns whether `search` would return a hit.
@@ -165,7 +178,8 @@ package struct LineMatcher: Sendable {
     ) -> Bool {
         switch query.output {
         case .lines:
-            var collector = LineCollector(query, afterLine: position?.line ?? 0)
+            var collector = LineCollector(
+                query, afterLine: position?.line ?? 0, maxBytes: maxHitBytes)
             swap(&collector.block, &block)
             unsafe collector.collect(bytes, upTo: maxHits, &finder)
             swap(&collector.block, &block)
@@ -255,11 +269,10 @@ extension LineMatcher {
     ) -> BinaryDetectionCutoff {
         let context = query.output == .lines ? max(query.contextBefore, query.contextAfter) : 0
         guard context > 0 else { return unsafe BinaryDetectionCutoff(of: offset, in: bytes) }
-        var collector = LineCollector(query)
+        var collector = LineCollector(query, maxBytes: maxHitBytes)
         unsafe collector.collect(
             UnsafeRawBufferPointer(rebasing: bytes[..<offset]), upTo: maxHits, &finder)
         return unsafe BinaryDetectionCutoff(
-            of: offset, in: bytes, context: context,
-            visited: collector.takeLines().map { $0.offset + $0.bytes.count + 1 })
+            of: offset, in: bytes, context: context, visited: collector.lineEnds)
     }
 }

@@ -86,8 +86,10 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var isDiskBusy = false
     /// Whether a disk write or fsync has failed. No further output is sent after that.
     @exclusivity(unchecked) var hasDiskFailed = false
-    /// Total bytes of input buffered from clients that are not reading their replies.
-    @exclusivity(unchecked) var readAhead = 0
+    /// Until when only peers and quick requests are served, after a long command.
+    @exclusivity(unchecked) var restEnd = Instant.start
+    var eviction = ClientEviction()
+    var nextEviction = Instant.start
     /// Sessions whose replies wait for an fsync that has not started yet.
     @exclusivity(unchecked) var sessionsAwaitingSync: [ServerSession] = []
     /// Sessions covered by the fsync in progress, each with the output offset that it may send
@@ -203,6 +205,7 @@ public final class GrepvineServer: @unchecked Sendable {
             configuration.gossipEncryption ?? (vault == nil ? .off : .require)
         if configuration.authenticatesClients { configuration.node.requiresAuthentication = true }
         if configuration.requiresTLS { configuration.node.requiresNodeCertificates = true }
+        configuration.node.cpuClock = ScriptClock.read
         configuration.node.address = address
         if configuration.isOwnSeed { configuration.node.seeds.append(address) }
         configuration.node.respPort = respPort
@@ -220,11 +223,11 @@ public final class GrepvineServer: @unchecked Sendable {
             writeAheadLog == nil ? nil : Mailbox<DiskThread.Report>(capacity: 64, wakeup: wakeup)
         diskReports = searchReports
         coldReadReports = Mailbox(capacity: .max, wakeup: wakeup)
-        // The node bounds the number of password hashes itself.
+        // The node bounds the number of password hashes and of decoded reads itself.
         credentialThread = try TaskThread(
             "\(configuration.node.name)-logins", capacity: .max, wakeup: wakeup)
         decodeThread = try TaskThread(
-            "\(configuration.node.name)-decode", capacity: 16, wakeup: wakeup)
+            "\(configuration.node.name)-decode", capacity: .max, wakeup: wakeup)
         coldReadThread =
             writeAheadLog == nil ? nil : try ColdReadThread(reports: coldReadReports)
         diskThread = try writeAheadLog.map {
@@ -242,6 +245,7 @@ public final class GrepvineServer: @unchecked Sendable {
             configuration: configuration.node, state: loadState,
             seed: NodeID.random().high, now: SystemClock.now(), segmentLog: writeAheadLog,
             persisted: persisted)
+        node.context.slice.clock = SystemClock.coarseTime
         try openWAL()
         startTracing()
         faultFilter = Server.makeFaultFilter(configuration.node)
@@ -335,37 +339,6 @@ public final class GrepvineServer: @unchecked Sendable {
         return stopDeadline <= now.instant
             || !node.hasRequestsInFlight && !hasRepliesAwaitingSync
                 && !sessions.values.contains(where: \.hasHTTPRequest)
-    }
-
-    /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
-    /// output.
-    private func runIteration() {
-        let serverDeadline = min(
-            min(nextPeriodicTasks, nextLinkDeadline),
-            min(nextDiskWork, stopDeadline ?? .distantFuture))
-        let due = min(min(node.nextWake, serverDeadline), faultFilter?.nextDue ?? .distantFuture)
-        let count =
-            inProcessSessions.isEmpty || hasWork || stopDeadline != nil
-            ? (try? poller.wait(timeout: hasWork ? .zero : due - now.instant)) ?? 0
-            : pollLendingNode(until: due)
-        now = node.advanceClock(SystemClock.now())
-        iteration += 1
-        if faultFilter != nil { releaseDelayedTraffic() }
-        for index in 0..<count { handleReadiness(poller[index]) }
-        if isKilled { return }
-        executeReadCommands()
-        if hasWork { resumeQueuedSessions() }
-        if node.nextWake <= now.instant {
-            node.handle(.wake, at: now)
-            advanceDeparture()
-            publishStatus()
-        }
-        runDiskMaintenance()
-        if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
-        if nextLinkDeadline <= now.instant { connectLinks() }
-        drainEffects()
-        deliverSpansIfDue()
-        if let page = node.takeUpcomingPage() { prefaultThread.prefault(page) }
     }
 
     func handleReadiness(_ readiness: PollEvent) {

@@ -7,12 +7,14 @@ package import GrepvineTransport
 extension ServerConfiguration {
     package static let expectedNodesRange = 1...1000
     package static let memoryRange = (16 << 20)...(1 << 46)
+    package static let clientMemoryRange = (32 << 20)...(1 << 46)
     package static let grepsRange = 1...10_000
     package static let connectionsRange = 1...1_000_000
     package static let clientTimeoutRange = Duration.milliseconds(100)...(.seconds(3600))
     package static let journalMemoryRange = (1 << 16)...(4 << 30)
     package static let journalRetentionRange = Duration.seconds(1)...(.seconds(30 * 86_400))
     package static let hintMemoryRange = 0...(1 << 40)
+    package static let scriptTimeRange = Duration.milliseconds(10)...(.seconds(60))
     package static let hintAgeRange = Duration.seconds(1)...(.seconds(30 * 86_400))
     package static let repairIntervalRange = Duration.milliseconds(100)...(.seconds(600))
     package static let repairBandwidthRange = (64 << 10)...(1 << 34)
@@ -103,6 +105,7 @@ extension ServerConfiguration {
         try check("node.replicas", node.replicas, ClusterSetting.replicasRange)
         try check("node.weight", Int(node.weight), ClusterSetting.weightRange)
         try check("node.limits.maxMemory", limits.maxMemory, Self.memoryRange)
+        try check("node.limits.maxClientMemory", limits.maxClientMemory, Self.clientMemoryRange)
         try check("node.limits.maxValueSize", limits.maxValueSize, ClusterSetting.valueSizeRange)
         try check("node.limits.maxConcurrentGreps", limits.maxConcurrentGreps, Self.grepsRange)
         try check(
@@ -119,6 +122,7 @@ extension ServerConfiguration {
         try check(
             "node.timeouts.journalRetention", node.timeouts.journalRetention,
             Self.journalRetentionRange)
+        try check("node.timeouts.script", node.timeouts.script, Self.scriptTimeRange)
         try check("clientTimeout", clientTimeout, Self.clientTimeoutRange)
     }
 
@@ -139,7 +143,6 @@ extension ServerConfiguration {
             "limits.maxPendingOperations": limits.maxPendingOperations,
             "limits.maxPendingBytes": limits.maxPendingBytes,
             "limits.maxPeerOutputBytes": limits.maxPeerOutputBytes,
-            "limits.maxClientOutputBytes": limits.maxClientOutputBytes,
             "limits.maxTrackingMemory": limits.maxTrackingMemory,
             "limits.maxSearchBytes": limits.maxSearchBytes,
             "ingest.maxBodySize": node.ingest.maxBodySize,

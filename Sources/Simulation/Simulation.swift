@@ -94,6 +94,7 @@ extension Simulator {
         beginRedisClients()
         beginNearCaches()
         beginFollowers()
+        stepStalledClients()
         if let script = plan.topologyScript {
             runScript(script)
         } else {
@@ -113,6 +114,7 @@ extension Simulator {
         checkChunks()
         withCheckedFollowers(checkRedisHistory)
         checkSpans()
+        checkClientMemory()
         checkSlowTransfer()
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
@@ -127,6 +129,7 @@ extension Simulator {
         if plan.hasDirectClients { count("run with direct clients") }
         if plan.hasNearCaches { count("run with near caches") }
         if plan.hasFollowers { count("run with followers") }
+        if plan.clientMemory != nil { count("run with stalled clients") }
         if plan.fullMemory != nil { count("run with full memory") }
         if plan.fullMemory != nil, plan.topologyScript != nil {
             count("run with full memory and topology changes")

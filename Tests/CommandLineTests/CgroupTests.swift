@@ -42,6 +42,16 @@ struct CgroupTests {
         #expect(try Self.maxMemory("serve", files: [:]) == "1g")
     }
 
+    @Test(
+        "a small container lowers the default of the client memory",
+        arguments: [(256, "32m"), (416, "48m"), (512, "unset")])
+    func clientMemory(_ mebibytes: Int, _ expected: String) throws {
+        var values = try ToolRun.values("serve", []).values
+        let files = Self.version1(limit: mebibytes << 20)
+        try values.followCgroupLimit(on: ToolRun.console(files: files))
+        #expect((values.optionalText("client-memory") ?? "unset") == expected)
+    }
+
     @Test("the nodes of one process share the container's memory, with at least 16m each")
     func severalNodes() throws {
         #expect(try Self.maxMemory("dev", ["--nodes", "3"], files: Self.version2) == "100m")

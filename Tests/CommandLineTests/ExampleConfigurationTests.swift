@@ -41,6 +41,9 @@ struct ExampleConfigurationTests {
         let changed = try zip(values(text).listed, values(enabled).listed)
             .filter { $0.value != $1.value }.map(\.0.name)
         #expect(
-            Set(changed) == ["name", "listen", "advertise", "seeds", "expect", "zone", "tls.dir"])
+            Set(changed) == [
+                "name", "listen", "advertise", "seeds", "expect", "zone", "tls.dir",
+                "client.memory",
+            ])
     }
 }

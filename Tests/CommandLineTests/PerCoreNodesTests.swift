@@ -19,6 +19,7 @@ struct PerCoreNodesTests {
             [
                 "--name", "a", "--port", "7000", "--http-port", "8000", "--data", "/d",
                 "--max-memory", "1g", "--max-connections", "9", "--replace", "old",
+                "--client-memory", "160m",
             ], count: 4)
         #expect(nodes.map(\.port) == [7000, 7001, 7002, 7003])
         #expect(nodes.map(\.httpPort) == [8000, 8001, 8002, 8003])
@@ -27,6 +28,7 @@ struct PerCoreNodesTests {
         #expect(nodes.map(\.node.replaces) == ["old-1", "old-2", "old-3", "old-4"])
         #expect(nodes.map(\.dataDirectory) == ["/d/core-1", "/d/core-2", "/d/core-3", "/d/core-4"])
         #expect(nodes.allSatisfy { $0.node.limits.maxMemory == 256 << 20 })
+        #expect(nodes.allSatisfy { $0.node.limits.maxClientMemory == 40 << 20 })
         #expect(nodes.allSatisfy { $0.maxConnections == 3 })
         #expect(Set(nodes.map(\.node.host)).count == 1, "one machine")
         #expect(nodes.allSatisfy { $0.node.process == "a" })

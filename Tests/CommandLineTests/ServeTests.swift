@@ -13,7 +13,9 @@ struct ServeTests {
     private static let all: [String] =
         [
             "--name", "x", "--cores", "2", "--grep-index", "off", "--grep-max-bytes", "5m",
+            "--client-memory", "96m",
             "--tracking-memory", "3m", "--journal-memory", "2m", "--journal-retention", "90s",
+            "--script-time-limit", "2s",
             "--grep-max-concurrent", "7", "--compression", "all", "--listen", "127.0.0.2",
             "--port", "1",
             "--resp-port", "2",
@@ -81,6 +83,7 @@ struct ServeTests {
         #expect(node.limits.maxTrackingMemory == 3 << 20)
         #expect(node.limits.maxJournalMemory == 2 << 20)
         #expect(node.timeouts.journalRetention == .seconds(90))
+        #expect(node.timeouts.script == .seconds(2))
         #expect(node.limits.maxConcurrentGreps == 7 && node.limits.maxConcurrentSearches == 7)
         #expect(node.repair.interval == .seconds(2))
         #expect(node.repair.bandwidth == 1 << 20)
@@ -100,6 +103,7 @@ struct ServeTests {
         #expect(node.readConsistency == .one)
         #expect(node.writeConsistency == .all)
         #expect(node.limits.maxMemory == 2 << 30)
+        #expect(node.limits.maxClientMemory == 96 << 20)
         #expect(node.limits.eviction == .s3fifo)
         #expect(node.limits.maxValueSize == 1024)
         #expect((node.ingest.maxBodySize, node.ingest.maxIdempotentSize) == (3 << 20, 2 << 20))

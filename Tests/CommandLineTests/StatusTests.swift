@@ -63,6 +63,18 @@ struct StatusTests {
         #expect(!recovering.isHealthy && recovering.text().hasPrefix("unhealthy\n"))
     }
 
+    @Test("the table of memory has all totals, and the parts that are in use")
+    func memory() {
+        let health = Self.health((1...3).map { Self.seen($0) }) {
+            $0.health?.memoryUses = [
+                MemoryUse("clients", 2 << 20), MemoryUse("hints", 0),
+                MemoryUse("clients.greps", 0), MemoryUse("clients.feeds", 2 << 20),
+            ]
+        }
+        #expect(health.text().contains("\nmemory  clients  hints  clients.feeds\nn1      2.0 MiB"))
+        #expect(health.json.contains(#""memoryUse":{"clients":2097152,"hints":0,"#))
+    }
+
     @Test("a certificate is a warning in its last 30 days, and a problem once it has expired")
     func certificate() {
         func health(daysLeft: Int) -> ClusterHealth {

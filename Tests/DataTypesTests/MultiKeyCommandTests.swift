@@ -25,6 +25,37 @@ struct MultiKeyCommandTests {
         }
     }
 
+    @Test(
+        "each command may process a limited number of elements, counting repeated keys",
+        arguments: [
+            ("SUNION a a", "SUNION a a a"), ("ZINTER 2 a a", "ZINTER 3 a a a"),
+            ("BITOP OR c b b", "BITOP OR c b b b"), ("SORT a GET #", "SORT a GET # GET #"),
+        ])
+    func inputLimit(_ allowed: String, _ refused: String) {
+        let values: [Key: StoredValue?] = [
+            "a": StoredValue(Array("1\n2\n".utf8), .set),
+            "b": StoredValue([UInt8](repeating: 1, count: 2048)), "c": nil,
+        ]
+        var transaction = TransactionContext(
+            values, AtomicCommand.Context(now: Self.now, maxValueSize: 10_000))
+        transaction.maxInputCount = 4
+        for command in [refused, allowed] {
+            let reply = transaction.perform(command.split(separator: " ").map { Array($0.utf8) })
+            #expect(reply.text().contains("the limit is 4") == (command == refused))
+        }
+    }
+
+    @Test(
+        "a member's line is the same with and without an intermediate element",
+        arguments: ["", "a", "a\tb\\"], [0, 7, -7, 0.5, 1e15, Double.infinity])
+    func memberLine(_ name: String, _ score: Double) {
+        let member = ScoredMember(member: Array(name.utf8), score: score)
+        let text = CollectionTextCodec.encode(members: [member])
+        #expect(text == CollectionTextCodec.encode([member.element]))
+        #expect(ScoredMember(line: text.indices, in: text) == member)
+        #expect(NameHashSortKey(line: text.indices, in: text) == NameHashSortKey(member.member))
+    }
+
     @Test("RPOPLPUSH, RENAME and COPY transfer values between keys")
     func moves() {
         let commands = "RPUSH a 1 2;RPOPLPUSH a b;RENAME b c;COPY c b;EXISTS a b c;DEL a b c"

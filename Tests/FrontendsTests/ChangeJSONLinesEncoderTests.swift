@@ -54,10 +54,12 @@ struct ChangeJSONLinesEncoderTests {
         let hit = GrepHit(key: "k", version: Self.version, matchingLines: 1, lines: [line])
         let subject = #""key":"k",\#(Self.member)"#
         #expect(
-            Self.text(.hit(hit))
+            Self.text(.hit(PackedHit(0, of: [hit])))
                 == #"{"type":"match",\#(subject),"line":2,"offset":5,"text":"a","matches":[[0,1]]}"#
                 + "\n")
-        #expect(Self.text(.hit(hit), .keys) == #"{"type":"document",\#(subject)}"# + "\n")
+        #expect(
+            Self.text(.hit(PackedHit(0, of: [hit])), .keys) == #"{"type":"document",\#(subject)}"#
+                + "\n")
     }
 
     @Test(

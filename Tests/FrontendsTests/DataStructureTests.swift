@@ -128,11 +128,38 @@ struct RedisGlobTests {
         }
     }
 
+    @Test("a simplified pattern is short and matches the same texts", arguments: ["[", "**\\*[^"])
+    func simplified(_ start: String) {
+        let pattern = Array((start + String(repeating: "f-ac-k\\]z", count: 10) + "]**").utf8)
+        let short = RedisGlob.simplified(pattern)
+        #expect(short.count < 24)
+        for byte in UInt8.min...UInt8.max {
+            let text: ArraySlice<UInt8> = [byte, UInt8(ascii: "*"), byte]
+            #expect(RedisGlob.matches(short[...], text) == RedisGlob.matches(pattern[...], text))
+        }
+    }
+
     @Test("a pattern with many stars does not take exponential time")
     func stars() {
         let pattern = Array(String(repeating: "*a", count: 200).utf8) + [UInt8(ascii: "b")]
         let text = Array(repeating: UInt8(ascii: "a"), count: 20_000)
         #expect(!RedisGlob.matches(pattern[...], text[...]))
+    }
+
+    @Test(
+        "a pattern matches the same texts after many partial matches",
+        arguments: [("b*d", true), ("[b-c]?\\d*", true), ("b", false), ("bcd?", false)])
+    func partialMatches(_ end: String, _ matches: Bool) {
+        let pattern = Array("*\(String(repeating: "a", count: 70))\(end)".utf8)
+        let text = Array("\(String(repeating: "a", count: 200))bcd".utf8)
+        #expect(RedisGlob.matches(pattern[...], text[...]) == matches)
+    }
+
+    @Test("the length of a pattern is limited only from its first star")
+    func lengthLimit() {
+        let (literal, star) = ([UInt8](repeating: 97, count: 1024), Array("*".utf8))
+        #expect(RedisGlob.lengthError(literal + star) == nil)
+        #expect(RedisGlob.lengthError(star + literal) != nil)
     }
 
     /// A simple reference matcher that takes exponential time.

@@ -66,6 +66,6 @@ struct RedisLimitTests {
         ].map { $0.hasSuffix(error) }
         #expect(refused == [true, true, true])
         _ = client.run("RPUSH list" + repeated("1"))
-        #expect(client.run("SORT list" + repeated("GET #")).hasPrefix("-ERR SORT can look up"))
+        #expect(client.run("SORT list" + repeated("GET #")).hasPrefix("-ERR the inputs count"))
     }
 }

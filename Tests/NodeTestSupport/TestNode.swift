@@ -83,7 +83,7 @@ final class TestNode {
         case .credentials(let task): node.handle(.credentials(task.run()), at: now)
         case .decode(let task, let id): node.context.effects.append(.reply(task(), id))
         case .match(let command): matcher.submit(command)
-        case .searchNext(let id): searches.requestBatch(id)
+        case .searchNext(let id, let allowance): searches.requestBatch(id, allowance: allowance)
         case .searchCancel(let id):
             guard let report = searches.cancel(id) else { return true }
             cancelledSearches += 1
@@ -177,7 +177,8 @@ final class TestRedisClient {
     }
 
     private func deliver() {
-        while !test.node.context.isDrained {
+        while !test.node.context.isDrained || test.node.context.budget.canGrant {
+            test.node.grantMemory()
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects { perform(effect) }
@@ -187,6 +188,7 @@ final class TestRedisClient {
                 session.deliver(reply, of: replies, node: &test.node, output: &output)
             }
         }
+        _ = session.refill(&output, node: &test.node)
     }
 
     private func perform(_ effect: NodeEffect) {
@@ -196,7 +198,7 @@ final class TestRedisClient {
         case .keys(let page, let id):
             session.deliver(page, id.number, node: &test.node, output: &output)
         case .message(let message, let client) where client == session.id:
-            session.deliver(message, output: &output)
+            session.deliver(message, test.node.context.budget.shared, output: &output)
         case .invalidation(let message, let client) where client == session.id:
             session.deliver(message, output: &output)
         case .monitorLine(let line, _): lines.append(String(decoding: line, as: UTF8.self))

@@ -1,3 +1,4 @@
+import GrepvineReplication
 import Testing
 
 @testable import NodeTestSupport
@@ -77,13 +78,15 @@ struct SandboxTests {
 
     @Test("a reply that repeats one string is bounded, and its script writes nothing")
     func replySize() {
+        let client = TestRedisClient(TestNode { $0.limits.maxClientMemory = 64 << 20 })
         let script = """
             redis.call('set', 'k', 'v')
             local s, t = ('x'):rep(1024):rep(1024), {}
             for i = 1, 65 do t[i] = s end
             return t
             """
-        #expect(run(script).hasPrefix("-ERR script reply exceeds the limit of 67108864 bytes"))
+        let reply = client.call("EVAL", script, "0")
+        #expect(reply.hasPrefix("-ERR script reply exceeds the limit of 67108864 bytes"))
         #expect(client.call("EXISTS", "k") == ":0\r\n")
     }
 

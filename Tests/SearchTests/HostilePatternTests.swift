@@ -200,6 +200,16 @@ extension LazyDFA {
 }
 
 extension MatchSpanFinder {
+    mutating func spans(
+        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
+        _ poller: inout CancellationPoller
+    ) -> [Range<Int>] {
+        var (packed, ranges) = (PackedMatches(), [Range<Int>]())
+        find(&packed, in: bytes, from: start, to: end, &poller)
+        packed.forEachRange { ranges.append($0) }
+        return ranges
+    }
+
     mutating func spans(in line: [UInt8]) -> [Range<Int>] {
         var poller = CancellationPoller()
         return line.withUnsafeBytes { spans(in: $0, from: 0, to: $0.count, &poller) }

@@ -158,6 +158,14 @@ STORAGE = [
           {NODE: MEMORY_SHARE}),
     Graph("Resident memory", "bytes", "Memory of the process, including buffers and mapped files.",
           {NODE: metric("process_resident_memory_bytes")}),
+    Graph("Client memory", "bytes", "Memory for clients by use, on the node that holds most.", {
+        "{{use}}": f"max by (use) ({metric('client_memory_bytes')})",
+        "limit": f"min({metric('client_memory_limit_bytes')})",
+    }),
+    Graph("Delayed and evicted clients", "ops", "Both mean that --client-memory is short.", {
+        "delayed": rate("client_memory_delays_total"),
+        "evicted": rate("evicted_clients_total"),
+    }),
     Graph("Keys", "short", "Keys of which a node has a replica.", {NODE: metric("keys")}),
     Graph("Evicted and expired keys", "ops", "Each replica of a key counts.", {
         "evicted: {{reason}}": rate("evictions_total", "reason"),

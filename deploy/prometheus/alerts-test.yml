@@ -485,6 +485,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: grepvine_evicted_clients_total{cluster="c", instance="a"}
+        values: 0 0 3x5
+      - series: grepvine_evicted_clients_total{cluster="c", instance="b"}
+        values: 3x7
+    alert_rule_test:
+      - {alertname: GrepvineClientsEvicted, eval_time: 1m, exp_alerts: []}
+      - alertname: GrepvineClientsEvicted
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, instance: a}
+            exp_annotations:
+              summary: a closes connections because client memory is short.
+              runbook_url: docs/operations/troubleshooting.md#grepvineclientsevicted
+
+  - interval: 1m
+    input_series:
       - series: grepvine_disk_full{cluster="c", instance="a"}
         values: 0 1x5
       - series: grepvine_disk_full{cluster="c", instance="b"}

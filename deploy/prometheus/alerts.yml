@@ -277,6 +277,15 @@ groups:
           summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its memory."
           runbook_url: docs/operations/troubleshooting.md#grepvinememorynearlyfull
 
+      - alert: GrepvineClientsEvicted
+        expr: increase(grepvine_evicted_clients_total[10m]) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} closes connections because client memory is short."
+          runbook_url: docs/operations/troubleshooting.md#grepvineclientsevicted
+
       - alert: GrepvineDiskFull
         expr: grepvine_disk_full == 1
         for: 1m

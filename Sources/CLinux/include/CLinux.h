@@ -78,6 +78,9 @@ void grepvine_load_pages(const void *start, size_t count);
 /// Returns freed heap memory to the operating system. glibc otherwise retains tens of megabytes for
 /// reuse.
 void grepvine_trim_heap(void);
+/// Makes `free` return blocks of at least this size to the operating system at once. By default
+/// glibc retains blocks of up to 32 MiB for each thread.
+void grepvine_limit_heap_blocks(int size);
 
 /// Prefaults the page at `address`, as a write would. Does nothing if the address is not mapped
 /// writable, or before Linux 5.14.

@@ -1,4 +1,4 @@
-// A sandboxed Lua 5.1 interpreter with memory and instruction limits. Lua raises errors with
+// A sandboxed Lua 5.1 interpreter with memory and time limits. Lua raises errors with
 // longjmp, which must not cross Swift frames, so every function that can raise one is written in C.
 #pragma once
 #if !__has_include(<lua5.1/lua.h>) || !__has_include(<lua5.1/lua-cjson.h>)
@@ -13,13 +13,17 @@
 /// otherwise 0.
 typedef int (*grepvine_lua_call)(void *context, lua_State *state, int count);
 
+/// Callback that counts work of about `steps` instructions. Returns 0 to stop the script.
+typedef int (*grepvine_lua_meter)(void *context, int steps);
+
 typedef struct grepvine_lua grepvine_lua;
 
 /// Creates an interpreter with the table, string and math libraries and no I/O. Each run may use at
-/// most `memory` bytes and `steps` instructions. `version` and `version_number` are the Redis
+/// most `memory` bytes. `version` and `version_number` are the Redis
 /// version that scripts see. Returns null if allocation fails.
 grepvine_lua *grepvine_lua_open(
-    size_t memory, int steps, const char *version, int version_number, grepvine_lua_call call);
+    size_t memory, const char *version, int version_number, grepvine_lua_call call,
+    grepvine_lua_meter spend);
 void grepvine_lua_close(grepvine_lua *lua);
 
 /// Begins a run, whose callbacks receive `context`. The caller must not change the values that are
@@ -33,9 +37,6 @@ int grepvine_lua_load(grepvine_lua *lua, const char *text, size_t length);
 /// Pops a script's function and the tables `KEYS` and `ARGV`, which were pushed in this order, runs
 /// the script and pushes its result. Returns 1 if the result is an error, otherwise 0.
 int grepvine_lua_run(grepvine_lua *lua);
-
-/// The number of instructions that the run has executed, rounded down to a multiple of 200.
-int grepvine_lua_steps(grepvine_lua *lua);
 
 /// Ends a run. Returns 1 if the interpreter may be used again; otherwise the caller must close it.
 int grepvine_lua_end(grepvine_lua *lua);

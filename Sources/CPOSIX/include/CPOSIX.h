@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 /// CRC32C (Castagnoli) of `count` bytes, continuing from `crc` (0 to start).
 uint32_t grepvine_crc32c(uint32_t crc, const void *bytes, size_t count);
@@ -117,6 +118,10 @@ int grepvine_mutex_unlock(grepvine_mutex *mutex);
 /// Nanoseconds since an arbitrary start. On Linux and Darwin they include the time for which the
 /// machine was suspended, so that leases and cached values expire during it.
 int64_t grepvine_monotonic_time(void);
+/// Monotonic nanoseconds that are cheap to read, and may advance only with each scheduler tick.
+int64_t grepvine_coarse_time(void);
+/// The CPU time of the calling thread in nanoseconds, up to 10 ms out of date.
+int64_t grepvine_thread_time(void);
 /// Nanoseconds since 1970.
 int64_t grepvine_wall_time(void);
 

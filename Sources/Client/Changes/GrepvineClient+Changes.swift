@@ -53,7 +53,7 @@ extension Client {
         var followed = ChangeQuery()
         (followed.grep, followed.start) = (query, start)
         return GrepvineFeed(client: self, query: followed, retryFor: retryFor) {
-            if case .hit(let hit) = $0 { hit } else { nil }
+            if case .hit(let hit) = $0 { hit.decoded() } else { nil }
         }
     }
 }

@@ -26,12 +26,33 @@ extension TransactionContext {
     mutating func visibleKeys(
         matching pattern: [UInt8], to command: String
     ) throws(CommandFailure) -> [Key] {
-        let found = try keys(.matching(pattern, database: database))
-        guard let permissions else { return found }
+        try withListing(matching: pattern, for: command) { $0.keys }
+    }
+
+    /// Calls `body` with the current listing of those keys.
+    mutating func withListing<Result>(
+        matching pattern: [UInt8], for command: String, _ body: (inout VisibleKeys) -> Result
+    ) throws(CommandFailure) -> Result {
         guard let rule = Self.access[command]?.rule else {
             preconditionFailure("\(command) is not a command of a transaction")
         }
-        guard let scope = permissions.rights.scope(for: rule) else { return found }
-        return found.filter { scope.contains($0.bytes) }
+        let scope = permissions?.rights.scope(for: rule)
+        let glob = RedisGlob.simplified(pattern)
+        if let text = RedisGlob.lengthError(glob) { throw CommandFailure(text: text) }
+        let id = VisibleKeys.ID(selection: .matching(glob, database: database), command: command)
+        var listing: VisibleKeys
+        if let known = visibleListings.removeValue(forKey: id) {
+            listing = known
+        } else {
+            let found = try keys(id.selection)
+            let visible = found.filter { scope?.contains($0.bytes) != false }
+            listing = VisibleKeys(visible, updateCount: toggledKeys.count)
+        }
+        for key in toggledKeys[listing.updateCount...] where scope?.contains(key.bytes) != false {
+            listing.update(key, exists: id.selection.includes(key, values[key] ?? nil))
+        }
+        listing.updateCount = toggledKeys.count
+        defer { visibleListings[id] = listing }
+        return body(&listing)
     }
 }

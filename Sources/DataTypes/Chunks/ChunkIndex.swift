@@ -152,7 +152,7 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     func linesByChunk(_ text: [UInt8]) -> [Int: [UInt8]] {
         var lines: [Int: [UInt8]] = [:]
         for line in CollectionTextCodec.lineRanges(in: text) {
-            let position = Position(CollectionTextCodec.element(text[line]))
+            let position = Position(line: line, in: text)
             lines[index(of: position), default: []] += text[line]
         }
         return lines
@@ -190,22 +190,23 @@ struct ChunkIndex<Position: ChunkSortKey>: Hashable, Sendable {
     }
 
     private static func split(_ new: UnstoredChunk, to size: Int) -> [Chunk] {
-        let elements = CollectionTextCodec.decode(new.text).map {
-            (position: Position($0), element: $0)
-        }
-        .sorted { $0.position < $1.position }
+        let lineFeed = CollectionTextCodec.lineFeed
+        let lines: [UInt8] = new.text.last == lineFeed ? new.text : new.text + [lineFeed]
+        var elements: [(position: Position, line: Range<Int>)] =
+            CollectionTextCodec.lineRanges(in: lines).map { (Position(line: $0, in: lines), $0) }
+        elements.sort { $0.position < $1.position }
         var chunks: [Chunk] = []
         var text: [UInt8] = []
         // The first chunk of an index can hold elements below its lower bound.
         var first = min(new.first, elements.first?.position ?? new.first)
         var last: Position?
-        for (position, element) in elements {
+        for (position, line) in elements {
             // Elements with the same position (sort key) must stay in the same chunk.
             if text.count >= size, let last, position != last {
                 chunks.append(Self.chunk(text, from: first))
                 (text, first) = ([], position.shortened(above: last))
             }
-            text += CollectionTextCodec.encode([element])
+            text += lines[line]
             last = position
         }
         return chunks + [Self.chunk(text, from: first)]

@@ -3,6 +3,8 @@ import GrepvineDistCore
 /// The sort key that determines which chunk holds an element of a chunked collection.
 protocol ChunkSortKey: Comparable, Hashable, Sendable {
     init(_ element: CollectionElement)
+    /// Decodes only the position of the element on a line, whose range includes the line feed.
+    init(line: Range<Int>, in text: [UInt8])
     /// Decodes a position from its `encoded` form. Invalid input yields an arbitrary position.
     init(encoded: ArraySlice<UInt8>)
     /// The position as stored in the root record (the record under the collection's own key, which
@@ -19,6 +21,8 @@ protocol ChunkSortKey: Comparable, Hashable, Sendable {
 extension ChunkSortKey {
     static var hasOrderedLines: Bool { false }
 
+    init(line: Range<Int>, in text: [UInt8]) { self.init(CollectionTextCodec.element(text[line])) }
+
     func shortened(above previous: Self) -> Self { self }
 
     func isBelow(encoded: ArraySlice<UInt8>) -> Bool { self < Self(encoded: encoded) }
@@ -32,6 +36,15 @@ struct NameHashSortKey: ChunkSortKey {
     init(_ name: [UInt8]) { number = unsafe FastHash.hash(name.span.bytes, seed: 0) >> 16 }
 
     init(_ element: CollectionElement) { self.init(element.name) }
+
+    init(line: Range<Int>, in text: [UInt8]) {
+        if let name = CollectionTextCodec.plainName(on: line, in: text) {
+            let hash = unsafe FastHash.hash(text.span.bytes.extracting(name), seed: 0)
+            number = hash >> 16
+        } else {
+            number = NameHashSortKey(CollectionTextCodec.element(text[line])).number
+        }
+    }
 
     init(encoded: ArraySlice<UInt8>) {
         number = encoded.reduce(0) { $0 &* 10 &+ UInt64($1 &- 48) }
@@ -50,6 +63,19 @@ struct NameHashSortKey: ChunkSortKey {
 }
 
 extension ScoredMember: ChunkSortKey {
+    init(line: Range<Int>, in text: [UInt8]) {
+        let end = line.upperBound - 1
+        if let name = CollectionTextCodec.plainName(on: line, in: text), name.upperBound < end,
+            text[end] == CollectionTextCodec.lineFeed,
+            let score = Double(digits: text[(name.upperBound + 1)..<end])
+                ?? AtomicCommand.parseDouble(Array(text[(name.upperBound + 1)..<end]))
+        {
+            self.init(member: Array(text[name]), score: score)
+        } else {
+            self.init(CollectionTextCodec.element(text[line]))
+        }
+    }
+
     init(encoded: ArraySlice<UInt8>) { self.init(CollectionTextCodec.element(encoded)) }
 
     var encoded: [UInt8] { Array(CollectionTextCodec.encode([element]).dropLast()) }

@@ -40,6 +40,21 @@ enum CollectionTextCodec {
         return text
     }
 
+    static func encode(members: [ScoredMember]) -> [UInt8] {
+        var text: [UInt8] = []
+        for member in members {
+            append(member.member, to: &text)
+            if member.score > 0, member.score < 1e15, let integer = Int(exactly: member.score) {
+                appendColumn(integer, to: &text)
+            } else {
+                text.append(tab)
+                text += member.score.shortestText.utf8
+            }
+            text.append(lineFeed)
+        }
+        return text
+    }
+
     static func append(_ part: [UInt8], to text: inout [UInt8]) {
         guard part.contains(where: { $0 == tab || $0 == lineFeed || $0 == backslash }) else {
             text += part
@@ -214,8 +229,10 @@ extension AtomicCommand {
             }
             index += 2
         }
+        let glob = pattern.map(RedisGlob.simplified)
+        if let text = glob.flatMap(RedisGlob.lengthError) { throw CommandFailure(text: text) }
         let found = elements.filter { element in
-            pattern.map { RedisGlob.matches($0[...], element.name[...]) } ?? true
+            glob.map { RedisGlob.matches($0[...], element.name[...]) } ?? true
         }
         return .array([
             .text("0"),

@@ -115,6 +115,15 @@ extension CollectionTextCodec {
         decode(Array(line)).first ?? CollectionElement([])
     }
 
+    /// Returns the byte range of the name on a line, or nil if the name has escapes.
+    static func plainName(on line: Range<Int>, in lines: [UInt8]) -> Range<Int>? {
+        for index in line {
+            if lines[index] == backslash { return nil }
+            if lines[index] == tab || lines[index] == lineFeed { return line.lowerBound..<index }
+        }
+        return line
+    }
+
     /// Separates the lines of the elements with the given names, which are distinct, from the other
     /// lines. Both keep their order.
     static func partition(

@@ -59,6 +59,7 @@ extension TransactionContext {
     private static let sort: MultiKeyCommand.Handler = {
         (transaction, arguments) throws(CommandFailure) in
         let options = try SortOptions(arguments)
+        try transaction.prepare(inputs: [try arguments[1]])
         let value = try transaction.value(of: try arguments[1])
         var elements: [[UInt8]]
         switch value?.contentType {
@@ -67,11 +68,8 @@ extension TransactionContext {
             elements = CollectionTextCodec.decode(value?.bytes ?? []).map(\.name)
         default: throw .wrongType
         }
-        // Request all keys that the patterns refer to in one batch.
         let patterns = [options.by].compactMap(\.self) + options.gets
-        guard elements.count * options.gets.count <= maxLookups else {
-            throw CommandFailure(text: "ERR SORT can look up at most \(maxLookups) values with GET")
-        }
+        try transaction.countInputs(elements.count * options.gets.count)
         let keyPatterns = patterns.filter { $0.contains(star) }
         let elementBytes: Int = elements.reduce(0) { $0 + $1.count }
         var keyBytes = 0
@@ -81,10 +79,16 @@ extension TransactionContext {
                 text: "ERR SORT would look up \(keyBytes) bytes of keys, the limit is"
                     + " \(maxKeyBytes)")
         }
-        try transaction.prepare(
-            keyPatterns.flatMap { pattern in
-                elements.map { Key(substitute(of: pattern, for: $0).key) }
-            })
+        let names = elements
+        defer {
+            // Request all keys that the patterns refer to in one batch.
+            if transaction.missingInput != nil {
+                let keys: [Key] = keyPatterns.flatMap { pattern in
+                    names.map { Key(substitute(of: pattern, for: $0).key) }
+                }
+                try? transaction.prepare(keys)
+            }
+        }
         if options.by?.contains(star) ?? true {
             elements = try order(elements, options, &transaction)
         } else if options.isReversed {
@@ -94,13 +98,14 @@ extension TransactionContext {
             let rest = elements.dropFirst(max(0, limit.offset))
             elements = Array(limit.count < 0 ? rest : rest.prefix(limit.count))
         }
+        let maxSize = transaction.context.maxReplySize
         var (replies, size): ([CommandReply], Int) = ([], 0)
         for element in elements {
             if options.gets.isEmpty { replies.append(.bytes(element)) }
             for pattern in options.gets {
                 let found = try look(up: pattern, for: element, &transaction)
                 size += found?.count ?? 0
-                guard size <= CommandReply.maxSize else { throw CommandReply.tooLarge }
+                guard size <= maxSize else { throw CommandReply.tooLarge(maxSize) }
                 replies.append(found.map { .bytes($0) } ?? .null)
             }
         }
@@ -118,8 +123,6 @@ extension TransactionContext {
         return .count(stored.count)
     }
 
-    /// The limit on the number of elements times the number of GET patterns.
-    private static let maxLookups = 1 << 23
     /// The maximum total length of the keys that the patterns produce, which are all in memory.
     private static let maxKeyBytes = 256 << 20
 
@@ -133,6 +136,7 @@ extension TransactionContext {
             var text: [UInt8]? = element
             if let by = options.by { text = try look(up: by, for: element, &transaction) }
             guard !options.isAlphabetic else {
+                try transaction.countInputs((text?.count ?? 0) / bytesPerInput)
                 weighted.append((element, text ?? [], 0))
                 continue
             }
@@ -157,14 +161,14 @@ extension TransactionContext {
     ) -> (key: [UInt8], field: [UInt8]?) {
         guard let position = pattern.firstIndex(of: star) else { return (pattern, nil) }
         let rest = pattern[(position + 1)...]
-        let arrow = Array("->".utf8)
-        let split = rest.indices.dropLast().first {
-            rest[$0] == arrow[0] && rest[$0 + 1] == arrow[1] && $0 + 2 < rest.endIndex
-        }
-        return (
-            pattern[..<position] + element + rest[..<(split ?? rest.endIndex)],
-            split.map { Array(rest[($0 + 2)...]) }
-        )
+        let (dash, angle) = (UInt8(ascii: "-"), UInt8(ascii: ">"))
+        let split = rest.indices.dropLast(2).first { rest[$0] == dash && rest[$0 + 1] == angle }
+        var key: [UInt8] = []
+        key.reserveCapacity(pattern.count + element.count)
+        key += pattern[..<position]
+        key += element
+        key += rest[..<(split ?? rest.endIndex)]
+        return (key, split.map { Array(rest[($0 + 2)...]) })
     }
 
     private static func look(
@@ -173,12 +177,13 @@ extension TransactionContext {
         if pattern == [UInt8(ascii: "#")] { return element }
         guard pattern.contains(star) else { return nil }
         let (key, field) = substitute(of: pattern, for: element)
-        guard Key.isValid(key) else { return nil }
-        let value = try transaction.value(of: key)
-        guard let field else {
-            return value?.contentType.isCollection == true ? nil : value?.bytes
-        }
-        guard value?.contentType == .hash else { return nil }
-        return CollectionTextCodec.decode(value?.bytes ?? []).first { $0.name == field }?.value
+        guard Key.isValid(key), let value = try transaction.stored(key) else { return nil }
+        guard let field else { return value.contentType.isCollection ? nil : value.bytes }
+        guard value.contentType.unchunked == .hash else { return nil }
+        try transaction.countInputs(value.totalSize / bytesPerInput)
+        var text = value.bytes
+        if value.contentType.isChunked { text = try transaction.value(of: key)?.bytes ?? [] }
+        guard let line = CollectionTextCodec.line(of: field, in: text) else { return nil }
+        return CollectionTextCodec.element(text[line]).value
     }
 }

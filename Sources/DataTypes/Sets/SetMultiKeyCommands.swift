@@ -49,19 +49,23 @@ extension TransactionContext {
     private static func combine(
         _ transaction: inout TransactionContext, _ name: String, _ keys: ArraySlice<[UInt8]>
     ) throws(CommandFailure) -> [[UInt8]] {
-        var sets: [[[UInt8]]] = []
-        for key in keys {
-            sets.append(
-                try AtomicCommand.elements(try transaction.value(of: key), .set).map(\.name))
+        try transaction.prepare(inputs: Array(keys))
+        var members: [Key] = []
+        var others: Set<Key> = []
+        for (number, key) in keys.enumerated() {
+            let elements = try AtomicCommand.elements(try transaction.value(of: key), .set)
+            // A `Key` is hashed faster than an array.
+            let names: [Key] = elements.map { Key($0.name) }
+            switch name {
+            case "sunion": members += names.filter { others.insert($0).inserted }
+            case _ where number == 0: members = names
+            case "sdiff": others.formUnion(names)
+            default:
+                others = Set(names)
+                members.removeAll { !others.contains($0) }
+            }
         }
-        guard let first = sets.first else { throw .wrongArity }
-        let others = sets.dropFirst().map { Set($0) }
-        switch name {
-        case "sinter": return first.filter { member in others.allSatisfy { $0.contains(member) } }
-        case "sdiff": return first.filter { member in !others.contains { $0.contains(member) } }
-        default:
-            var seen: Set<[UInt8]> = []
-            return sets.joined().filter { seen.insert($0).inserted }
-        }
+        if name == "sdiff" { members.removeAll { others.contains($0) } }
+        return members.map { $0.bytes }
     }
 }

@@ -191,6 +191,9 @@ extension AtomicCommand {
     /// Returns the members of a sorted set in score order.
     static func members(_ value: StoredValue?) throws(CommandFailure) -> [ScoredMember] {
         if case .members(let members)? = value?.parsed { return members }
+        if value?.contentType == .sortedSet, let text = value?.lines {
+            return CollectionTextCodec.lineRanges(in: text).map { ScoredMember(line: $0, in: text) }
+        }
         return try elements(value, .sortedSet).map { ScoredMember($0) }
     }
 
@@ -199,7 +202,7 @@ extension AtomicCommand {
     }
 
     /// Stores members that are already in order as a sorted set.
-    private static func store(ordered members: [ScoredMember], in value: inout StoredValue?) {
+    static func store(ordered members: [ScoredMember], in value: inout StoredValue?) {
         value =
             members.isEmpty
             ? nil : StoredValue(.members(members), .sortedSet, expiry: value?.expiry)

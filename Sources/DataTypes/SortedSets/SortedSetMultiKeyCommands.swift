@@ -33,7 +33,7 @@ extension TransactionContext {
                     guard !options.withScores else { throw .syntax }
                     let members = try combine(&transaction, name, options)
                     var value: StoredValue?
-                    AtomicCommand.store(members, in: &value)
+                    AtomicCommand.store(ordered: members, in: &value)
                     try transaction.set(try arguments[1], to: value)
                     return .count(members.count)
                 },
@@ -141,7 +141,7 @@ extension TransactionContext {
     private static func scores(
         _ transaction: inout TransactionContext, _ keys: [[UInt8]]
     ) throws(CommandFailure) -> [[ScoredMember]] {
-        try transaction.prepare(keys.map { Key($0) })
+        try transaction.prepare(inputs: keys)
         var sets: [[ScoredMember]] = []
         for key in keys {
             let value = try transaction.value(of: key)
@@ -161,27 +161,29 @@ extension TransactionContext {
         _ transaction: inout TransactionContext, _ name: String, _ options: SetOperationOptions
     ) throws(CommandFailure) -> [ScoredMember] {
         let sets = try scores(&transaction, options.keys)
-        var joined: [[UInt8]: (score: Double, count: Int)] = [:]
-        for (set, weight) in zip(sets, options.weights) {
+        // The members stay in the order of their sets, whose sorted runs make the sort cheap.
+        var joined: [ScoredMember] = []
+        var counts: [Int] = []
+        var positions = [Key: Int](minimumCapacity: sets.count > 1 ? sets[0].count : 0)
+        let (isUnion, isDifference) = (name == "zunion", name == "zdiff")
+        for (number, set) in sets.enumerated() {
             for member in set {
-                let product = member.score * weight
+                let product = isDifference ? member.score : member.score * options.weights[number]
                 let score = product.isNaN ? 0 : product
-                if let old = joined[member.member] {
-                    joined[member.member] = (options.join(old.score, score), old.count + 1)
-                } else {
-                    joined[member.member] = (score, 1)
+                if number > 0, let index = positions[Key(member.member)] {
+                    joined[index].score = options.join(joined[index].score, score)
+                    counts[index] += 1
+                } else if number == 0 || isUnion {
+                    if number + 1 < sets.count { positions[Key(member.member)] = joined.count }
+                    joined.append(ScoredMember(member: member.member, score: score))
+                    counts.append(1)
                 }
             }
         }
-        let result: [ScoredMember] =
-            switch name {
-            case "zinter":
-                joined.filter { $0.value.count == sets.count }
-                    .map { ScoredMember(member: $0.key, score: $0.value.score) }
-            case "zdiff": sets[0].filter { joined[$0.member]?.count == 1 }
-            default: joined.map { ScoredMember(member: $0.key, score: $0.value.score) }
-            }
-        return result.sorted(by: <)
+        let required = isDifference ? 1 : sets.count
+        if !isUnion { joined = zip(joined, counts).filter { $0.1 == required }.map { $0.0 } }
+        joined.sort(by: <)
+        return joined
     }
 
     /// Defines ZINTERCARD or SINTERCARD, which take `NUMKEYS KEY… [LIMIT N]`.
@@ -209,9 +211,9 @@ extension TransactionContext {
                 let kind = try transaction.kind(of: key)
                 guard kind == nil || kind == ContentType.set.kind else { throw .wrongType }
             }
-            let others = sets.dropFirst().map { Set($0.map(\.member)) }
+            let others = sets.dropFirst().map { members in Set(members.map { Key($0.member) }) }
             let count = sets[0].count { member in
-                others.allSatisfy { $0.contains(member.member) }
+                others.allSatisfy { $0.contains(Key(member.member)) }
             }
             return .count(limit == 0 ? count : min(limit, count))
         }

@@ -244,17 +244,17 @@ extension AtomicCommand {
         var stored = try stringValue(value)
         guard !replacement.isEmpty else { return .count(stored?.bytes.count ?? 0) }
         // Check the sizes before allocating memory.
-        guard offset <= Int64(context.maxValueSize), replacement.count <= context.maxValueSize
-        else {
+        guard offset <= Int64(context.maxValueSize - replacement.count) else {
             throw CommandFailure(
                 text: "ERR string exceeds maximum allowed size (max-value-size), the limit"
                     + " is \(context.maxValueSize) bytes")
         }
         stored = stored ?? StoredValue([])
         let end = Int(offset) + replacement.count
-        let missing = end - (stored?.bytes.count ?? 0)
-        if missing > 0 { stored?.bytes += [UInt8](repeating: 0, count: missing) }
-        stored?.bytes.replaceSubrange(Int(offset)..<end, with: replacement)
+        var bytes = stored?.bytes ?? []
+        bytes.pad(to: end)
+        bytes.replaceSubrange(Int(offset)..<end, with: replacement)
+        stored?.bytes = bytes
         stored?.dropJSONType()
         value = stored
         return .count(stored?.bytes.count ?? 0)

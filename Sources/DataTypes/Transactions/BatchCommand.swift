@@ -54,8 +54,11 @@ extension AtomicCommand {
 
     /// Applies commands to one value and returns their replies. If any of them needs chunks that
     /// are not loaded, returns nil and leaves the original value, which lists them all.
+    ///
+    /// - Parameter proceeds: Can replace each reply, or abandon the batch by returning false.
     static func applyAll(
-        _ commands: [AtomicCommand], to value: inout StoredValue?, _ context: Context
+        _ commands: [AtomicCommand], to value: inout StoredValue?, _ context: Context,
+        proceeds: (inout CommandReply) -> Bool = { _ in true }
     ) -> [CommandReply]? {
         var collector = StoredValue.MissingChunkCollector(value)
         var replies: [CommandReply] = []
@@ -69,7 +72,9 @@ extension AtomicCommand {
                 continue
             }
             for command in part {
-                replies.append(command.apply(inBatchTo: &value, context))
+                var reply = command.apply(inBatchTo: &value, context)
+                guard proceeds(&reply) else { return nil }
+                replies.append(reply)
                 collector.collect(from: &value)
                 // Advance the time so that each command gets a different random seed.
                 context.microseconds += 1

@@ -31,6 +31,8 @@ package struct Transaction: Hashable, Sendable {
     package var writeLevel = Consistency.quorum
     /// The keys that the node must report to the client's cache (CLIENT TRACKING).
     package var tracking = Tracking.none
+    /// The memory in bytes for which the transaction has waited. It waits at most once.
+    package var reservedBytes = 0
 
     package enum Tracking: Sendable { case none, writes, readsAndWrites }
 

@@ -87,6 +87,7 @@ extension TransactionContext {
         flushCommand("flushdb", allDatabases: false), flushCommand("flushall", allDatabases: true),
         MultiKeyCommand("mget", -2, (1, -1, 1), "string", "", write: false) {
             (transaction, arguments) throws(CommandFailure) in
+            try transaction.prepare(arguments.rest(1).map { Key($0) })
             var replies: [CommandReply] = []
             for key in arguments.rest(1) {
                 let value = try transaction.stored(key)
@@ -144,6 +145,7 @@ extension TransactionContext {
                     text: "ERR message is \(payload.count) bytes, the limit is \(limit)")
             }
             transaction.messages.append((channel, payload))
+            transaction.meter.growth += channel.count + payload.count
             return .count(transaction.receivers[channel] ?? 0)
         },
         MultiKeyCommand("ping", -1, (0, 0, 0), "connection", "", write: false) {
@@ -179,15 +181,9 @@ extension TransactionContext {
             position += 2
         }
         var found: [CommandReply] = []
-        var keys = try transaction.visibleKeys(matching: pattern, to: "scan").map {
-            (position: NameHashSortKey($0.bytes), key: $0)
+        let (names, next) = try transaction.withListing(matching: pattern, for: "scan") {
+            $0.page(from: start, count: pageSize)
         }
-        .filter { $0.position >= start }
-        keys.sort { $0 < $1 }
-        // Keys with the same hash must be on the same page.
-        let next = keys.dropFirst(pageSize).first { $0.position != keys[pageSize - 1].position }?
-            .position
-        let names = keys.filter { key in next.map { key.position < $0 } ?? true }.map(\.key)
         if type != nil { try transaction.prepare(names) }
         for key in names {
             if let type, try transaction.stored(key.bytes)?.contentType.redisName != type {
@@ -202,6 +198,7 @@ extension TransactionContext {
     private static func countingCommand(_ name: String, deletes: Bool) -> MultiKeyCommand {
         MultiKeyCommand(name, -2, (1, -1, 1), "generic", "", write: deletes) {
             (transaction, arguments) throws(CommandFailure) in
+            try transaction.prepare(arguments.rest(1).map { Key($0) })
             var count = 0
             for key in arguments.rest(1) {
                 if deletes { transaction.deletedKeys.insert(Key(key)) }
@@ -234,6 +231,8 @@ extension TransactionContext {
         _ transaction: inout TransactionContext, _ arguments: CommandArguments
     ) throws(CommandFailure) {
         try arguments.requirePairs()
+        let keys = arguments.rest(1).enumerated().filter { $0.offset.isMultiple(of: 2) }
+        try transaction.prepare(keys.map { Key($0.element) })
         for index in stride(from: 1, to: arguments.count, by: 2) {
             try transaction.set(try arguments[index], to: StoredValue(try arguments[index + 1]))
         }

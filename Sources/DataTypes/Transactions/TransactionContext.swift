@@ -27,11 +27,17 @@ package struct TransactionContext: Sendable {
     package var messages: [(channel: [UInt8], payload: [UInt8])] = []
     /// The number that PUBLISH returns for each channel whose subscribers have been counted.
     package var receivers: [[UInt8]: Int] = [:]
-    /// The approximate number of instructions that scripts have executed.
-    package var scriptInstructions = 0
+    package var meter = RunMeter()
+    /// The number of elements that a multi-key command may process, and that the running one has.
+    package var maxInputCount = 1 << 20
+    var inputCount = 0
+    private var hasUpdates = false
     /// The command to use for retries of a blocking command, if it differs from the original.
     package var rewrittenCommand: [[UInt8]]?
     private let listings: [KeySelection: [Key]]
+    var visibleListings: [VisibleKeys.ID: VisibleKeys] = [:]
+    /// The keys that may have appeared or disappeared since the first of `visibleListings`.
+    private(set) var toggledKeys: [Key] = []
     /// The database whose keys KEYS and SCAN list, and scripts access.
     package var database: Int
     /// Whether scripts are forbidden to write.
@@ -62,9 +68,26 @@ package struct TransactionContext: Sendable {
         for (key, guess) in zip(keys, guesses) {
             values[key] = .some(guess)
             indexIfChunk(key, guess)
+            noteToggle(of: key)
         }
         missingInput = nil
     }
+
+    /// Continues after a script that ran on a copy. Its time counts even if its writes do not.
+    package mutating func endScript(_ copy: TransactionContext, keepsWrites: Bool) {
+        if keepsWrites || copy.missingInput != nil { self = copy }
+        let growth = meter.growth
+        meter = copy.meter
+        meter.growth = growth
+    }
+
+    /// Counts a reply for the client. See `RunMeter.keep`.
+    package mutating func keep(_ reply: CommandReply) -> CommandReply {
+        meter.keep(reply, limit: context.maxReplySize)
+    }
+
+    /// Whether it is certain, without comparing the values, that there is nothing to write.
+    package var isUnmodified: Bool { !hasUpdates && deletedKeys.isEmpty }
 
     /// Whether a command has lacked input, so that the transaction will run again.
     package var isIncomplete: Bool { missingInput != nil || !deferredChunks.isEmpty }
@@ -109,9 +132,11 @@ package struct TransactionContext: Sendable {
             ? [:] : Dictionary(grouping: commands.indices) { commands[$0][1] }
         var replies = [CommandReply](repeating: Self.missingInputReply, count: commands.count)
         for (index, command) in commands.enumerated() where missingInput == nil {
+            guard meter.beginCommand() else { break }
             defer { deferMissingChunks() }
             guard let positions = positionsByKey[command[1]], positions.count >= minBatchSize else {
-                replies[index] = perform(command)
+                let reply = perform(command)
+                replies[index] = keep(reply)
                 continue
             }
             guard index == positions[0] else { continue }
@@ -135,14 +160,18 @@ package struct TransactionContext: Sendable {
             let name = arguments[0].map { (65...90).contains($0) ? $0 | 0x20 : $0 }
             return AtomicCommand([name] + arguments[2...])
         }
-        guard let replies = AtomicCommand.applyAll(batch, to: &value, context.on(key)) else {
+        let replies = AtomicCommand.applyAll(batch, to: &value, context.on(key)) { reply in
+            reply = keep(reply)
+            return meter.beginCommand()
+        }
+        guard let replies else {
             let names = value?.missingChunks ?? []
             missingInput = .keys(names.map { InternalKey.chunk($0, of: key) })
             return []
         }
         // Multi-key commands expect text or parsed elements.
         if let edited = value, edited.isEdited { value?.bytes = edited.bytes }
-        update(key, to: value)
+        update(key, to: value, adding: batch.reduce(0) { $0 + $1.size })
         if zip(batch, replies).contains(where: { $0.name == "set" && $1 == .ok }) {
             overwrittenKeys.insert(key)
         }
@@ -190,15 +219,23 @@ package struct TransactionContext: Sendable {
     ) throws(CommandFailure) -> CommandReply {
         // A step of a multi-key command is undone together with that command.
         let isOutermost = undoLog == nil
-        if isOutermost { undoLog = [] }
+        if isOutermost {
+            undoLog = []
+            inputCount = 0
+        }
         var hasFailed = true
+        let growth = meter.growth
         defer {
             if isOutermost, let replaced = undoLog.take(), hasFailed {
-                for (key, value) in replaced.reversed() { values[key] = value }
+                for (key, value) in replaced.reversed() {
+                    values[key] = value
+                    noteToggle(of: key)
+                }
+                meter.growth = growth
             }
         }
         let reply = try handler(&self, arguments)
-        try reply.checkSize()
+        try reply.checkSize(context.maxReplySize)
         if case .error = reply {} else { hasFailed = false }
         return reply
     }
@@ -215,12 +252,13 @@ package struct TransactionContext: Sendable {
             return Self.missingInputReply
         }
         if case .error = reply { return reply }
-        update(key, to: value)
+        update(key, to: value, adding: command.mayWrite ? command.size : 0)
         return reply
     }
 
     /// Executes a command for a script, translating key names to and from the selected database.
     package mutating func performInScript(_ command: [[UInt8]]) -> CommandReply {
+        guard meter.beginCommand() else { return .error("ERR script was stopped") }
         guard !isReadOnly || !Self.mayWrite(command) else {
             return .error("ERR Write commands are not allowed from read-only scripts.")
         }
@@ -234,7 +272,7 @@ package struct TransactionContext: Sendable {
     private static let missingInputReply = CommandReply.error(
         "ERR the transaction needs data that is not loaded yet")
 
-    /// Returns the value of a key. A collection is parsed, and reassembled first if it is chunked.
+    /// Returns the value of a key. A collection is reassembled if it is chunked, or else parsed.
     mutating func value(of key: [UInt8]) throws(CommandFailure) -> StoredValue? {
         guard var value = try stored(key) else { return nil }
         if value.contentType.isChunked { return try reassembled(value, of: Key(key)) }
@@ -293,6 +331,12 @@ package struct TransactionContext: Sendable {
         throws(CommandFailure)
     {
         let old = try stored(key)
+        var value = value
+        // The size check, the admission and the chunks all need the text.
+        switch value?.parsed {
+        case .elements?, .members?: value?.cacheEncoding()
+        default: break
+        }
         try value?.checkSize(context.on(Key(key)), replacing: isCopy ? value : old)
         update(Key(key), to: value)
     }
@@ -310,9 +354,23 @@ package struct TransactionContext: Sendable {
         try require([Array(command.utf8), key, element])
     }
 
-    private mutating func update(_ key: Key, to value: StoredValue?) {
+    /// - Parameter added: The growth of an existing collection, which is slow to measure.
+    private mutating func update(_ key: Key, to value: StoredValue?, adding added: Int? = nil) {
         let old = values.updateValue(value, forKey: key)
         undoLog?.append((key, old))
+        hasUpdates = true
+        let before: StoredValue? = old ?? nil
+        if (before == nil) != (value == nil) { noteToggle(of: key) }
+        if let added, before != nil, value?.contentType.isCollection == true {
+            meter.growth += added
+        } else {
+            meter.growth += value?.estimatedSize ?? 0
+            meter.growth -= before?.estimatedSize ?? 0
+        }
+    }
+
+    private mutating func noteToggle(of key: Key) {
+        if !visibleListings.isEmpty { toggledKeys.append(key) }
     }
 
     /// Returns the contents of the collection's loaded chunks, by name.
@@ -336,7 +394,7 @@ package struct TransactionContext: Sendable {
         }
     }
 
-    /// Returns a chunked collection as one parsed value.
+    /// Returns a chunked collection as one value.
     private mutating func reassembled(
         _ value: StoredValue, of key: Key
     ) throws(CommandFailure) -> StoredValue {
@@ -348,14 +406,13 @@ package struct TransactionContext: Sendable {
         }
         var value = value
         value.loadedChunks = try loadedChunks(of: value, key)
-        guard var reassembled = value.reassembled() else {
+        guard let reassembled = value.reassembled() else {
             guard !value.missingChunks.isEmpty else {
                 throw CommandFailure(text: "ERR the collection's list of chunks is corrupt")
             }
             missingInput = .keys(value.missingChunks.map { InternalKey.chunk($0, of: key) })
             throw CommandFailure(text: "")
         }
-        reassembled.parse()
         return reassembled
     }
 
@@ -365,17 +422,10 @@ package struct TransactionContext: Sendable {
             missingInput = .listing(selection)
             throw CommandFailure(text: "")
         }
-        let known = Set(found)
-        let added = values.filter { key, value in
-            guard let value, !value.contentType.isHidden, !known.contains(key) else { return false }
-            guard let database = selection.database else { return true }
-            guard let name = DatabaseKeyPrefix.name(of: key.bytes, in: database) else {
-                return false
-            }
-            return selection.pattern.map { RedisGlob.matches($0[...], name[...]) } ?? true
-        }
+        guard !values.isEmpty else { return found }
+        let added = Set(values.filter { selection.includes($0.key, $0.value) }.keys)
         let remaining = found.filter { key in values[key].map { $0 != nil } ?? true }
-        return remaining + added.keys.sorted()
+        return remaining + added.subtracting(found).sorted()
     }
 
     /// Returns a key's name as clients see it, without the database prefix.

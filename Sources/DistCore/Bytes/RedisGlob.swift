@@ -7,6 +7,7 @@ package enum RedisGlob {
         var p = pattern.startIndex
         var t = text.startIndex
         var star: (pattern: Int, text: Int)?
+        var retries = 0
         while t < text.endIndex {
             if p < pattern.endIndex, pattern[p] == UInt8(ascii: "*") {
                 if p + 1 == pattern.endIndex { return true }
@@ -16,6 +17,11 @@ package enum RedisGlob {
                 p = next
                 t += 1
             } else if let last = star {
+                let isClass = p < pattern.endIndex && pattern[p] == UInt8(ascii: "[")
+                retries += p - last.pattern + (isClass ? 64 : 0)
+                guard retries < text.count + 4096 else {
+                    return matchesInOnePass(pattern[(last.pattern - 1)...], text[last.text...])
+                }
                 p = last.pattern
                 t = last.text + 1
                 star = (last.pattern, t)
@@ -25,6 +31,88 @@ package enum RedisGlob {
         }
         while p < pattern.endIndex, pattern[p] == UInt8(ascii: "*") { p += 1 }
         return p == pattern.endIndex
+    }
+
+    /// Matches without backtracking, 64 tokens at a time (the Shift-And algorithm). Bit `n` of the
+    /// state is set if the text so far matches the first `n` tokens other than stars.
+    private static func matchesInOnePass(_ pattern: ArraySlice<UInt8>, _ text: ArraySlice<UInt8>)
+        -> Bool
+    {
+        let zeros = [UInt64](repeating: 0, count: min(pattern.count, text.count) / 64 + 1)
+        var (state, stars, tokens, p) = (zeros, zeros, [Int](), pattern.startIndex)
+        func setBit(_ bit: Int, _ words: inout [UInt64]) { words[bit / 64] |= 1 << (bit % 64) }
+        while p < pattern.endIndex {
+            if pattern[p] == UInt8(ascii: "*") {
+                setBit(tokens.count, &stars)
+            } else {
+                tokens.append(p)
+            }
+            guard tokens.count <= text.count else { return false }
+            switch pattern[p] {
+            case UInt8(ascii: "["): p = parseClass(pattern, p + 1) { _ in }.end
+            case UInt8(ascii: "\\"): p += 2
+            default: p += 1
+            }
+        }
+        var masks = [[UInt64]](repeating: [], count: 256)
+        state[0] = 1
+        for byte in text {
+            if masks[Int(byte)].isEmpty {
+                masks[Int(byte)] = zeros
+                for bit in tokens.indices where matchToken(pattern, tokens[bit], byte) != nil {
+                    setBit(bit, &masks[Int(byte)])
+                }
+            }
+            var carry: UInt64 = 0
+            for (word, mask) in masks[Int(byte)].enumerated() {
+                let (matched, kept): (UInt64, UInt64) = (
+                    state[word] & mask, state[word] & stars[word]
+                )
+                state[word] = (matched << 1) | carry | kept
+                carry = matched >> 63
+            }
+        }
+        let accepted: UInt64 = state[tokens.count / 64] >> (tokens.count % 64)
+        return accepted & 1 == 1
+    }
+
+    /// Returns the error for a simplified pattern that is too slow to match against many names.
+    package static func lengthError(_ pattern: [UInt8]) -> String? {
+        let (length, limit) = (pattern.drop { $0 != UInt8(ascii: "*") }.count, 1024)
+        guard length > limit else { return nil }
+        return "ERR pattern has \(length) bytes from its first *, the limit is \(limit)"
+    }
+
+    /// Returns an equivalent pattern without repeated stars, whose long classes have at most 128
+    /// ranges. Use it to match a client's pattern against many texts.
+    package static func simplified(_ pattern: [UInt8]) -> [UInt8] {
+        var (rest, result) = (pattern[...], [UInt8]())
+        while let byte = rest.popFirst() {
+            result.append(byte)
+            if byte == UInt8(ascii: "*") { rest = rest.drop { $0 == byte } }
+            if byte == UInt8(ascii: "\\"), let next = rest.popFirst() { result.append(next) }
+            guard byte == UInt8(ascii: "[") else { continue }
+            let end = parseClass(rest, rest.startIndex) { _ in }.end
+            result += end - rest.startIndex > 64 ? mergedClass(rest)[...] : rest[..<end]
+            rest = rest[end...]
+        }
+        return result
+    }
+
+    /// Rewrites the class whose contents begin the pattern with disjoint ranges.
+    private static func mergedClass(_ pattern: ArraySlice<UInt8>) -> [UInt8] {
+        var highs = [Int](repeating: -1, count: 256)
+        let (_, negated) = parseClass(pattern, pattern.startIndex) {
+            highs[Int($0.lowerBound)] = max(highs[Int($0.lowerBound)], Int($0.upperBound))
+        }
+        var text: [UInt8] = negated ? [UInt8(ascii: "^")] : []
+        var covered = -2
+        for (low, high) in highs.enumerated() where high > max(covered, -1) {
+            if low > covered + 1 { text += [UInt8(ascii: "\\"), UInt8(low), UInt8(ascii: "-"), 0] }
+            text[text.count - 1] = UInt8(high)
+            covered = high
+        }
+        return text + [UInt8(ascii: "]")]
     }
 
     /// Returns the bytes with which every text that matches the pattern begins.
@@ -51,10 +139,18 @@ package enum RedisGlob {
     private static func matchClass(_ pattern: ArraySlice<UInt8>, _ start: Int, _ byte: UInt8)
         -> Int?
     {
+        var found = false
+        let (end, negated) = parseClass(pattern, start) { if $0.contains(byte) { found = true } }
+        return found != negated ? end : nil
+    }
+
+    /// Visits the ranges of the class whose contents begin at `start`.
+    private static func parseClass(
+        _ pattern: ArraySlice<UInt8>, _ start: Int, visit: (ClosedRange<UInt8>) -> Void
+    ) -> (end: Int, negated: Bool) {
         var p = start
         let negated = p < pattern.endIndex && pattern[p] == UInt8(ascii: "^")
         if negated { p += 1 }
-        var found = false
         while p < pattern.endIndex, pattern[p] != UInt8(ascii: "]") {
             if pattern[p] == UInt8(ascii: "\\"), p + 1 < pattern.endIndex { p += 1 }
             let low = pattern[p]
@@ -63,9 +159,9 @@ package enum RedisGlob {
                 high = pattern[p + 2]
                 p += 2
             }
-            if (min(low, high)...max(low, high)).contains(byte) { found = true }
+            visit(min(low, high)...max(low, high))
             p += 1
         }
-        return found != negated ? min(p + 1, pattern.endIndex) : nil
+        return (min(p + 1, pattern.endIndex), negated)
     }
 }

@@ -14,8 +14,10 @@ package struct NodeHealth: Hashable, Sendable {
     package var evictions = 0
     /// The bytes of data that the node would delete if it began to evict.
     package var evictableBytes = 0
-    /// The node's counters. Only reports to other members have them.
+    /// The node's counters. Only reports that were requested have them.
     package var activity: NodeActivity?
+    /// What holds the node's memory. It is sent only together with `activity`.
+    package var memoryUses: [MemoryUse] = []
 
     package init() {}
 }

@@ -13,7 +13,7 @@ package enum PrometheusRenderer {
         store(node.store.statistics, ownedKeys: node.replica.ownedKeys(node.context), &report)
         evictions(node, &report)
         ingest(node, &report)
-        replyBudget(node, &report)
+        clientMemory(node, &report)
         tracking(node, &report)
         journal(node, &report)
         feed(node, &report)

@@ -104,7 +104,7 @@ struct IncomingMessage {
                 budget: budget, &node.context, node.replica)
         case .grepNext:
             node.greps.onGrepNext(
-                request, batch: try decode(GrepNextMessage.self).batch, from: sender, &node.context)
+                try decode(GrepNextMessage.self), request, from: sender, &node.context)
         case .grepCancel:
             _ = try decode(GrepCancelMessage.self)
             node.greps.onGrepCancel(request, from: sender, &node.context)

@@ -8,17 +8,21 @@ extension Node {
     package var allowsAnonymousClients: Bool { access.anonymousEntry(context) != nil }
 
     package mutating func openCaller(_ origin: ConnectionOrigin, session: UInt64) -> Caller {
-        access.openCaller(origin, session: session, &context)
+        let caller = access.openCaller(origin, session: session, &context)
+        context.budget.setUser(caller.name, of: session)
+        return caller
     }
 
     package mutating func logIn(_ caller: inout Caller, _ credentials: Credentials, _ id: RequestID)
         -> LoginResult
     {
-        access.logIn(&caller, credentials, id, &context)
+        defer { context.budget.setUser(caller.name, of: caller.session) }
+        return access.logIn(&caller, credentials, id, &context)
     }
 
     package mutating func completeLogin(_ caller: inout Caller) -> Failure? {
-        access.completeLogin(&caller, &context)
+        defer { context.budget.setUser(caller.name, of: caller.session) }
+        return access.completeLogin(&caller, &context)
     }
 
     package mutating func revalidate(_ caller: inout Caller) -> Bool {

@@ -10,12 +10,25 @@ extension Node {
             let queue = atomicCommands.queues.queue(position, of: ready, replica.store)
             let outer = context.enter(queue.span?.isOpen == true ? queue.span : nil)
             defer { context.enter(outer) }
-            if let read = atomicCommands.startRound(of: queue, &context, &replica) {
-                reads.read(read, &context, &replica)
-            }
+            startRound(of: queue)
             dispatchEvents()
         }
         atomicCommands.queues.recycle(ready)
+    }
+
+    mutating func startRound(of queue: CommandQueue) {
+        guard let read = atomicCommands.startRound(of: queue, &context, &replica) else { return }
+        reads.read(read, &context, &replica)
+    }
+
+    /// Continues the postponed work until the time slice is over.
+    mutating func resumePostponed() {
+        while let (event, span) = context.takePostponed() {
+            let outer = context.enter(span)
+            defer { context.enter(outer) }
+            context.events.append(event)
+            dispatchEvents()
+        }
     }
 
     /// Handles the forwarded commands whose replies are overdue.

@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineReplication
 import GrepvineStorage
@@ -60,41 +61,68 @@ extension Node {
     }
 
     /// Reserves memory for the reply and returns true, or queues the work and returns false.
-    mutating func admit(_ work: ReplyBudget.WaitingRead.Work, _ id: RequestID) -> Bool {
-        context.replies.budget.release(id, replySize: nil)
+    mutating func admit(_ work: MemoryBudget.Continuation, _ id: RequestID) -> Bool {
+        context.replies.endReservation(of: id, replySize: nil)
         let estimate = estimateReply(to: work)
         return context.admit(work, estimate, id)
     }
 
-    /// Starts the oldest waiting read. The caller has checked `canStartWaitingRead`.
-    mutating func startWaitingRead() {
-        guard let read = context.replies.budget.dequeue() else { return }
-        let outer = context.enter(context.spans.span(of: read.id))
-        defer { context.enter(outer) }
-        let estimate = estimateReply(to: read.work)
-        if estimate.bytes > 0 { context.replies.budget.reserve(estimate, for: read.id) }
-        switch read.work {
-        case .request(let request, let written, let deadline):
-            let delay = context.now.instant - read.since
-            context.replies.order.extendDeadlines(in: read.id.keyOrderTicket, by: delay)
-            execute(request, read.id, after: written, until: deadline + delay)
-        case .transaction(let transaction):
-            atomicCommands.run(transaction, read.id, &context, &replica)
+    /// Continues the work for which the `MemoryBudget` has room. The runtime calls this when it has
+    /// counted all replies, and again after it has taken the new effects.
+    package mutating func grantMemory() {
+        while context.isDrained, let waiter = context.budget.grantNext(at: context.now.instant) {
+            switch waiter.continuation {
+            case .effect(let effect): context.effects.append(effect)
+            case .event(let event): context.events.append(event)
+            case .request(_, let id, _, _), .transaction(_, let id): start(waiter, id)
+            }
+            dispatchEvents()
+            // As after a batch, everything that has become ready is started.
+            isBatching = true
+            endBatch()
         }
-        dispatchEvents()
     }
 
-    private mutating func estimateReply(to work: ReplyBudget.WaitingRead.Work)
-        -> ReplyBudget.Estimate
+    private mutating func start(_ waiter: MemoryBudget.Waiter, _ id: RequestID) {
+        let outer = context.enter(context.spans.span(of: id))
+        defer { context.enter(outer) }
+        let estimate = estimateReply(to: waiter.continuation)
+        context.budget.hold(estimate.bytes, for: waiter.holder)
+        if case .transaction(let transaction, _) = waiter.continuation {
+            return atomicCommands.run(transaction, id, &context, &replica)
+        }
+        guard case .request(let request, _, let written, var end) = waiter.continuation else {
+            return
+        }
+        // A write must not start late, because its client may have given up and gone on.
+        if case .atomic(_, let command) = request,
+            !context.replies.sessionsWithoutDeadlines.contains(id.session),
+            (command.batchedCommands ?? [command]).contains(where: \.mayWrite)
+        {
+            let text = "timed out waiting for memory (client-memory); nothing was written"
+            guard context.now.instant < end else {
+                return context.reply(.failure(Failure(.overloaded, text)), to: id)
+            }
+        } else {
+            let delay = context.now.instant - waiter.since
+            context.replies.order.extendDeadlines(in: id.keyOrderTicket, by: delay)
+            end = end + delay
+        }
+        execute(request, id, after: written, until: end)
+    }
+
+    private mutating func estimateReply(to work: MemoryBudget.Continuation)
+        -> ReplyEstimate
     {
-        var estimate = ReplyBudget.Estimate()
+        var estimate = ReplyEstimate()
         switch work {
-        case .request(.get(let key, _, _), _, _), .request(.trackedGet(let key, _), _, _):
+        case .request(.get(let key, _, _), _, _, _), .request(.trackedGet(let key, _), _, _, _):
             estimate.bytes = key.bytes.withUnsafeBytes { expectedBytes($0) }
-        case .request(.atomic(let key, let command), _, _):
+        case .request(.atomic(let key, let command), _, _, _):
             replySizes.add(command, on: key, to: &estimate, &context, &replica)
-        case .request: break
-        case .transaction(let transaction):
+            estimate.bytes += replica.writeMemory(of: command, on: key)
+        case .request, .effect, .event: break
+        case .transaction(let transaction, _):
             return replySizes.estimate(transaction, &context, &replica)
         }
         return estimate

@@ -24,7 +24,7 @@ extension Node {
         for _ in 0..<Self.maxFeedSteps {
             guard hasFeedWork else { return }
             passHitsToFeeds()
-            for action in feeds.step(&context) { perform(action) }
+            for action in feeds.step(&context, replica) { perform(action) }
             dispatchEvents()
             publishStoreChanges()
         }
@@ -43,6 +43,7 @@ extension Node {
     private mutating func perform(_ action: FeedAction) {
         switch action {
         case .read(let key, let version, let id):
+            guard feeds.beginRead(key, atLeast: version, id: id, &context) else { return }
             reads.read(
                 key, level: .one, atLeast: version, purpose: .feed(id),
                 deadline: context.now.instant + context.timeouts.retry * 2, &context, &replica)

@@ -40,7 +40,7 @@ extension Node {
     package mutating func run(_ transaction: Transaction, _ request: RequestID) {
         guard requireTopology(request) else { return }
         context.metrics.requests += 1
-        guard admit(.transaction(transaction), request) else { return }
+        guard admit(.transaction(transaction, request), request) else { return }
         atomicCommands.run(transaction, request, &context, &replica)
         dispatchEvents()
         startQueuedTransactions()

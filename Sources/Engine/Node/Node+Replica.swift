@@ -40,11 +40,11 @@ extension Node {
     /// - Parameter served: The number of items served before an earlier call for this frame paused.
     package mutating func serveDirectClient(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after served: Int,
-        output: inout IOBuffer
+        for holder: MemoryHolder, output: inout IOBuffer
     ) -> DirectClientHandler.Progress {
         antiEntropy.lastServed = context.now.instant
         return directClientHandler.handle(
-            header, body, after: served, output: &output, &context, &replica)
+            header, body, after: served, for: holder, output: &output, &context, &replica)
     }
 
     /// Stores a hint for a write that a client coordinated and an owner missed. Returns false if

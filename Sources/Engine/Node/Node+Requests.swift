@@ -54,11 +54,11 @@ extension Node {
     mutating func start(
         _ request: Request, _ id: RequestID, after written: Version, until end: Instant
     ) {
-        guard admit(.request(request, after: written, until: end), id) else { return }
+        guard admit(.request(request, id, after: written, until: end), id) else { return }
         execute(request, id, after: written, until: end)
     }
 
-    /// Starts a single-key request whose reply has been admitted to the `ReplyBudget`.
+    /// Starts a single-key request whose reply has been admitted to the `MemoryBudget`.
     mutating func execute(
         _ request: Request, _ id: RequestID, after written: Version, until end: Instant
     ) {
@@ -177,7 +177,7 @@ extension Node {
             guard requireTopology(id) else { return }
             flushes.begin(id, &context, &replica)
         case .settings: context.reply(report(.settings), to: id)
-        case .health: context.reply(.health(health), to: id)
+        case .health: context.reply(report(.health), to: id)
         case .keyring(let request): keyring.onKeyring(request, id, &context)
         case .repair(let request): context.reply(handleRepairRequest(request), to: id)
         case .chaos(let request):

@@ -70,7 +70,7 @@ extension Node {
         switch report {
         case .health:
             var report = health
-            report.activity = context.activity
+            (report.activity, report.memoryUses) = (context.activity, MemoryUse.all(of: self))
             return .health(report)
         case .repair:
             return topology == nil ? .failure(notReadyFailure) : .repair(repairReport(of: nil))

@@ -8,7 +8,7 @@ import GrepvineServices
 extension Node {
     /// When the runtime must next deliver `.wake`. Any event can change this time.
     package var nextWake: Instant {
-        if hasFeedWork { return context.now.instant }
+        if hasFeedWork || !context.slice.deferred.isEmpty { return context.now.instant }
         // Compare in pairs, because `min` with more than three arguments allocates.
         var next = min(context.gossip.nextWake, context.timers.next)
         next = min(next, min(reads.nextWake(context), nextIngestStep))
@@ -30,6 +30,7 @@ extension Node {
             dispatch(deadline)
             dispatchEvents()
         }
+        resumePostponed()
         checkForwardedCommands()
         advanceIngest()
         reads.hedgeIfDue(&context, &replica)
@@ -79,7 +80,7 @@ extension Node {
         reads.releaseSpareCapacity()
         atomicCommands.queues.releaseSpareCapacity()
         context.replies.order.releaseSpareCapacity()
-        context.replies.budget.forgetSizes()
+        context.replies.sizes.forget()
         for read in replica.takeOverdueReads(context) { answer(read) }
         atomicCommands.resolveOverduePromises(&context, &replica)
         atomicCommands.scanForOrphanChunks(&context, &replica)

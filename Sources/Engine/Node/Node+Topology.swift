@@ -91,7 +91,7 @@ extension Node {
         context.effects.append(.peers([]))
         var configuration = configuration
         configuration.keyring = keyring.ring
-        let previous = (context.effects, context.metrics, gossipFilter)
+        let previous = (context.effects, context.metrics, gossipFilter, context.slice.clock)
         let (retired, previousAccess, previousTracker) = (replica.retire(), access, tracker)
         self = Node(
             configuration: configuration, state: state, seed: formation.generator.next(),
@@ -99,6 +99,6 @@ extension Node {
         replica.inheritFiles(retired)
         (access, tracker) = (previousAccess, previousTracker)
         context.effects = previous.0 + context.effects
-        (context.metrics, gossipFilter) = (previous.1, previous.2)
+        (context.metrics, gossipFilter, context.slice.clock) = (previous.1, previous.2, previous.3)
     }
 }

@@ -184,12 +184,12 @@ package struct Node: ~Copyable {
             greps.sessionClosed(session, &context)
             feeds.sessionClosed(session, &context)
             context.replies.releaseChunkedReads(of: session)
-            context.cancelWaitingReads(of: session)
             ingest.sessionClosed(session)
             keyspaceQueries.sessionClosed(session)
             atomicCommands.sessionClosed(session, &context, &replica)
             pubSub.sessionClosed(session)
             tracker.sessionClosed(session, &context)
+            context.releaseMemory(of: session)
         case .resolved(let name, let addresses):
             stepGossip { $0.resolved(name, to: addresses, now: $1, into: &$2) }
         case .seedsDiagnosed(let diagnoses): formation.onSeedsDiagnosed(diagnoses, &context)
@@ -207,11 +207,10 @@ package struct Node: ~Copyable {
         replica.sendEvictionNotices(&context)
     }
 
-    /// Ends a batch of requests and starts the atomic commands and large reads that were held back.
+    /// Ends a batch of requests and starts the atomic commands that were held back.
     package mutating func endBatch() {
         let hasBatched =
             isBatching || atomicCommands.queues.hasReady || context.replies.order.hasReady
-            || context.canStartWaitingRead
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
@@ -231,9 +230,7 @@ package struct Node: ~Copyable {
                 atomicCommands.checkChangedCollections(&context, &replica)
             }
             if context.replies.order.hasReady { startQueuedRequests() }
-            if context.canStartWaitingRead { startWaitingRead() }
         } while atomicCommands.queues.hasReady || context.replies.order.hasReady
-            || context.canStartWaitingRead
             || !replica.promises.freed.isEmpty
             || atomicCommands.transactionQueue.hasReady
     }
@@ -286,10 +283,13 @@ package struct Node: ~Copyable {
             reporter.broadcastIfChanged(&context, replica)
         case .message(let message, let envelope):
             IncomingMessage(message, envelope).deliver(to: &self)
+        case .grepMemoryGranted(let stream): greps.requestBatches(stream, &context)
         case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
         case .read(let request): reads.read(request, &context, &replica)
         case .localCopyConfirmed(let queue):
             atomicCommands.confirmLocalCopy(of: queue, &context, &replica)
+        case .roundDue(let queue): startRound(of: queue)
+        case .probeDue(let id): atomicCommands.resumeTransaction(id, &context, &replica)
         case .roundAccepted(let queue):
             atomicCommands.finishAcceptedRound(of: queue, &context, &replica)
         case .accept(let request): writes.write(request, &context, &replica)
@@ -304,11 +304,15 @@ package struct Node: ~Copyable {
         case .readFinished(let key, .trackedGet(let id), let outcome):
             tracker.finishTrackedRead(key, id, outcome, &context, &replica)
         case .readFinished(_, .feed(let id), let outcome):
-            feeds.recipient(of: id)?.finishRead(id, outcome, &context)
+            feeds.finishRead(id, outcome, &context)
+        case .feedMemoryGranted(let id): _ = feeds.recipient(of: id)
         case .trackedWritesBegan(let keys, let session):
             tracker.beginOwnWrites(of: keys, by: session, now: context.now.instant)
         case .trackedTransactionFinished(let transaction):
             tracker.finish(transaction, &context, &replica)
+        // A single node takes no locks, so it must not pause between a read and its write.
+        case .readFinished(_, .transaction, _) where !context.isSoleOwner && context.slice.isOver:
+            context.postpone(event)
         case .readFinished(let key, let purpose, let outcome):
             atomicCommands.handleRead(key, purpose, outcome, &context, &replica)
         case .writeFinished(.readRepair(let repair), let partition, let outcome):
@@ -322,6 +326,7 @@ package struct Node: ~Copyable {
         case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):
             pubSub.publish(payload, to: channel, nil, &context)
+        case .publicationsDue: pubSub.resume(&context)
         case .pollSubscribers(let query, let id):
             pubSub.pollSubscribers(query, for: .transaction(id), &context)
         case .subscribersPolled(let query, let counts, let id):

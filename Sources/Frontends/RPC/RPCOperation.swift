@@ -107,3 +107,12 @@ struct RPCRequestTimers {
         if let timer { answered.add(timer.operation.rawValue, startedAt: timer.startedAt) }
     }
 }
+
+extension Request {
+    var isWrite: Bool {
+        switch self {
+        case .set, .delete, .expire: true
+        default: false
+        }
+    }
+}

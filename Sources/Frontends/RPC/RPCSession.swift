@@ -1,6 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineEngine
-import GrepvineReplication
+package import GrepvineReplication
 import GrepvineServices
 import GrepvineStorage
 package import GrepvineTransport
@@ -15,6 +15,8 @@ package struct RPCSession {
         /// No more input is read. Buffered output is still sent.
         case closing
     }
+
+    private enum Reservation { case waiting, granted }
 
     package let id: UInt64
     /// The remote address, for logging.
@@ -41,6 +43,8 @@ package struct RPCSession {
     private var checkedFrames = 0
     /// Number of items in the current batch frame that have already been replied to.
     private var repliedItems = 0
+    /// The state of the reservation for the next replica read; nil if it needs none.
+    private var directRead: Reservation?
     /// How much of an incomplete frame the input held after the last call of `receive`.
     private var partialBytes = 0
     /// The boot epoch from the peer's handshake, and the value of `PeerTable.bootsSeen` when that
@@ -89,7 +93,7 @@ package struct RPCSession {
     /// closing.
     package var wantsInput: Bool {
         pendingRequests < Self.maxPendingRequests && valueBytes < Self.maxPendingBytes
-            && !isThrottled && state != .closing
+            && !isThrottled && directRead != .waiting && state != .closing
             && !coldValueWait.isWaiting && !authorization.login.isPending
     }
 
@@ -105,7 +109,7 @@ package struct RPCSession {
         (isThrottled, readTime) = (false, coldValueWait.readTime(now: node.now.instant))
         // Check the output size too: a small request can have a large reply, and replica reads
         // reply immediately.
-        while wantsInput, output.count < IOBuffer.outputHighWaterMark {
+        while wantsInput, !output.isBacklogged {
             switch decoder.decode(UnsafeRawBufferPointer(input.readable)) {
             case .needMore:
                 if case .peer(let peer) = state, !input.isEmpty, input.count != partialBytes {
@@ -126,19 +130,14 @@ package struct RPCSession {
                 }
                 handleFrame(header, body, node: &node, output: &output)
                 // A frame that was not handled completely stays in the input and is decoded again.
-                if !isThrottled, repliedItems == 0, !authorization.login.isPending {
+                if !isThrottled, repliedItems == 0, directRead != .waiting,
+                    !authorization.login.isPending
+                {
                     input.consume(length)
                 }
+                if node.context.hasManyEffects, canDefer, case .peer = state { return }
             }
         }
-    }
-
-    /// Returns true for an uncompressed read frame, which can be deferred until its cold values are
-    /// loaded.
-    private func canWaitForColdValues(for header: FrameHeader) -> Bool {
-        let kind = FrameKind(rawValue: header.kind)
-        return !header.flags.contains(.compressed) && state != .handshake
-            && (kind == .read || kind == .readBatch && state == .client)
     }
 
     /// Scans the upcoming read frames for cold values, so that the disk can load them in one batch.
@@ -226,7 +225,7 @@ package struct RPCSession {
         output: inout IOBuffer
     ) {
         // A frame that has paused was screened when it began.
-        if repliedItems == 0 {
+        if repliedItems == 0, directRead == nil {
             switch authorization.screen(header, body, node: &node, output: &output) {
             case .allowed: break
             case .filtered([]): return
@@ -243,7 +242,7 @@ package struct RPCSession {
             return handleReplicaRequest(header, body, node: &node, output: &output)
         }
         items.withUnsafeBytes { handleReplicaRequest(header, $0, node: &node, output: &output) }
-        if repliedItems == 0 { allowedItems = nil }
+        if repliedItems == 0, directRead == nil { allowedItems = nil }
     }
 
     private mutating func handleReplicaRequest(
@@ -261,13 +260,26 @@ package struct RPCSession {
         let isTraced = repliedItems == 0 && isSampled(header, node: &node)
         let span = isTraced ? node.context.beginReplicaSpan(header, session: id) : nil
         defer { span?.end(state == .closing ? .badRequest : nil) }
-        switch node.serveDirectClient(header, body, after: repliedItems, output: &output) {
+        switch node.serveDirectClient(
+            header, body, after: repliedItems, for: directReads, output: &output)
+        {
         case .done: repliedItems = 0
         case .paused(let count): repliedItems = count
+        case .waiting(let count): (repliedItems, directRead) = (count, .waiting)
         case .invalid:
             node.context.record(invalidFrame: "cannot decode replica request", from: address)
             state = .closing
         }
+        guard directRead == .granted else { return }
+        directRead = nil
+        node.context.budget.release(directReads)
+    }
+
+    private var directReads: MemoryHolder { MemoryHolder(.replies, session: id, number: 1) }
+
+    /// Handles `NodeEffect.resume`.
+    package mutating func resume(_ budget: MemoryBudget) {
+        if directRead == .waiting, !budget.isWaiting(directReads) { directRead = .granted }
     }
 
     /// Returns false if the peer has restarted since the handshake. Late frames from its previous
@@ -346,7 +358,7 @@ package struct RPCSession {
         let id = RequestID(session: self.id, number: header.requestID)
         let request = try? Request(decoding: body)
         if let size = request.flatMap({ node.expectedBytes($0) }) {
-            guard node.canAcceptRequests else {
+            guard node.canAcceptRequests, !mustYield(before: request, size: size, node) else {
                 isThrottled = true
                 return
             }
@@ -426,14 +438,5 @@ package struct RPCSession {
             epoch: node.context.topology?.epoch ?? 0,
             clock: node.context.clockForClients.rawValue)
         output.appendFrame(header, body: response.encoded())
-    }
-}
-
-extension Request {
-    fileprivate var isWrite: Bool {
-        switch self {
-        case .set, .delete, .expire: true
-        default: false
-        }
     }
 }

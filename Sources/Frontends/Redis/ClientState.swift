@@ -14,7 +14,9 @@ struct ClientState {
     /// Chosen with SELECT.
     var database = 0
     /// The client has at least one Pub/Sub subscription.
-    var isSubscribed = false
+    var isSubscribed: Bool { subscribedBytes > 0 }
+    /// The memory of its subscriptions in bytes.
+    var subscribedBytes = 0
     /// Set while the client uses client-side caching (CLIENT TRACKING).
     var tracking: TrackingState?
     /// The commands queued since MULTI; nil outside a transaction.
@@ -42,6 +44,8 @@ struct MultiState {
     /// Each command as its name followed by its arguments.
     var commands: [[[UInt8]]] = []
     var bytes = 0
+    /// The approximate memory of the commands in bytes, including the headers of their arrays.
+    var footprint = 0
     /// The database of the next command, which a queued SELECT changes.
     var database: Int
     /// True if a command was rejected while queueing. EXEC then fails with EXECABORT.

@@ -18,9 +18,6 @@ struct ExecPlan {
         var usesHandler = false
     }
 
-    /// Once the reply to EXEC has this many bytes, its remaining elements are errors.
-    static let maxReplySize = 256 << 20
-
     private(set) var steps: [Step] = []
     /// The commands of the transaction.
     private(set) var dataCommands: [[[UInt8]]] = []
@@ -113,7 +110,7 @@ extension RedisConnection {
         _ plan: ExecPlan, replies: [CommandReply], node: inout Node, output: inout IOBuffer
     ) {
         reply(&output) { $0.appendArrayHeader(plan.steps.count) }
-        let limit = output.count + queue.bytes + ExecPlan.maxReplySize
+        let limit = output.count + queue.bytes + maxReplySize
         let oldTracking = state.tracking?.options
         for step in plan.steps {
             recordCall(step.spec.number)
@@ -124,7 +121,7 @@ extension RedisConnection {
                 let outcome = step.position == nil ? "was not executed" : "was executed"
                 reply(&output) {
                     $0.appendError(
-                        "ERR reply exceeds the limit of \(ExecPlan.maxReplySize) bytes; the"
+                        "ERR reply exceeds the limit of \(maxReplySize) bytes; the"
                             + " command \(outcome)")
                 }
             } else if let position = step.position, !step.usesHandler {

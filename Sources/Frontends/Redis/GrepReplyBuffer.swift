@@ -1,5 +1,4 @@
 import GrepvineDistCore
-import GrepvineQueries
 
 /// Buffers the hits of one GREP command until the search ends. A RESP array starts with its length,
 /// so the reply cannot be streamed.
@@ -34,8 +33,9 @@ final class GrepReplyBuffer {
             let bytes = Self.size(of: newHits.entries[index])
             guard bytes <= remaining else {
                 isTruncated = true
-                if hits.isEmpty {
-                    addPrefix(of: newHits[index], capacity: remaining, isOnlyBuffer: isOnlyBuffer)
+                if hits.isEmpty, query.output == .lines {
+                    hits.append(index, of: newHits)
+                    truncateOnlyHit(capacity: remaining, isOnlyBuffer: isOnlyBuffer)
                 }
                 return false
             }
@@ -46,21 +46,26 @@ final class GrepReplyBuffer {
         return true
     }
 
-    private func addPrefix(of hit: DocumentHit, capacity: Int, isOnlyBuffer: Bool) {
-        guard query.output == .lines else { return }
-        let perLine = hit.key.bytes.count + Self.overhead
+    private func truncateOnlyHit(capacity: Int, isOnlyBuffer: Bool) {
+        let hit = hits.entries[0]
+        let perLine = hit.keyLength + Self.overhead
         var remaining = capacity - perLine
         var count = 0
-        for line in hit.lines {
-            remaining -= line.bytes.count + perLine
-            guard remaining >= 0 else { break }
-            if line.isMatch { count += 1 }
+        hits.bytes.withUnsafeBytes { bytes in
+            var lines = HitLineReader(hit.lines(in: bytes))
+            while let line = lines.next() {
+                remaining -= line.text.count + perLine
+                guard remaining >= 0 else { break }
+                if line.isMatch { count += 1 }
+            }
         }
         if isOnlyBuffer { count = max(count, 1) }
-        guard count > 0 else { return }
-        var part = hit
-        lastLine = part.keepFirst(count, after: query.contextAfter)
-        hits.append(part)
+        guard count > 0 else { return hits.removeLast() }
+        lastLine = hits.keepFirst(count, after: query.contextAfter)
+        // The reply repeats the key, so the context of one line can be of any size.
+        if Self.size(of: hits.entries[0]) > 2 * HitList.maxHitBytes {
+            lastLine = hits.keepFirstWithoutContext()
+        }
         size += Self.size(of: hits.entries[hits.count - 1])
     }
 
@@ -70,13 +75,13 @@ final class GrepReplyBuffer {
         var summary = summary
         if isTruncated {
             summary.limitReached = true
-            let last = hits.last
+            let last = hits.entries.last?.totals
             summary.cursor =
                 last == nil && query.cursor != nil
                 ? query.cursor
                 : cursor(
                     GrepPosition(
-                        key: last?.key ?? Key([]), line: lastLine,
+                        key: hits.lastKey ?? Key([]), line: lastLine,
                         matchingLines: lastLine > 0 ? last?.matchingLines ?? 0 : 0))
         }
         self.summary = summary

@@ -84,6 +84,7 @@ enum InfoReport {
             "mem_fragmentation_ratio": ratio(
                 node.context.metrics.residentBytes, store.allocatedBytes),
             "mem_segments": String(store.segments),
+            "mem_clients_normal": String(node.context.budget.bytes),
         ])
     }
 
@@ -141,7 +142,7 @@ enum InfoReport {
             "input": metrics.process.bytesReceived, "output": metrics.process.bytesSent,
             "rejected": metrics.connectionsRejected, "expired": UInt64(store.expiredKeys),
             "evicted": UInt64(store.evictions.total), "hits": metrics.hits,
-            "misses": metrics.misses,
+            "misses": metrics.misses, "evictedClients": metrics.evictedClients,
         ]
     }
 
@@ -161,7 +162,7 @@ enum InfoReport {
             "instantaneous_output_kbps": kilobytes(metrics.process.sentPerSecond),
             "rejected_connections": count("rejected"), "expired_keys": count("expired"),
             "evicted_keys": count("evicted"), "keyspace_hits": count("hits"),
-            "keyspace_misses": count("misses"),
+            "keyspace_misses": count("misses"), "evicted_clients": count("evictedClients"),
             "pubsub_channels": String(node.pubSub.subscriptions.channelCount),
             "pubsub_patterns": String(node.pubSub.subscriptions.patternCount),
             "sync_full": "0", "sync_partial_ok": "0", "sync_partial_err": "0",

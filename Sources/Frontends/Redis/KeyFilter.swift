@@ -4,7 +4,7 @@ import GrepvineStorage
 /// Selects the keys that SCAN and KEYS return, by Redis glob pattern (`*`, `?`, `[…]`, `\`), type
 /// and database.
 struct KeyFilter {
-    var pattern: [UInt8]?
+    var pattern: [UInt8]? { didSet { pattern = pattern.map(RedisGlob.simplified) } }
     /// The required `ContentType.kind`; nil for any type.
     var kind: UInt8?
     /// The database to list. Nil selects all databases and keeps the database prefix in key names.
@@ -38,6 +38,8 @@ struct KeyFilter {
 
 extension KeyFilter {
     init(_ selection: KeySelection) {
-        self.init(pattern: selection.pattern, database: selection.database, keepsPrefix: true)
+        self.init(
+            pattern: selection.pattern.map(RedisGlob.simplified), database: selection.database,
+            keepsPrefix: true)
     }
 }

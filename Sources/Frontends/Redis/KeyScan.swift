@@ -92,6 +92,12 @@ struct KeyCollector {
         }
     }
 
+    /// Set while the request for the next page waits for the `MemoryBudget`.
+    var isWaiting = false
+
+    /// The approximate memory of the keys in bytes.
+    var footprint: Int { bytes + 48 * keys.count }
+
     var isFull: Bool { bytes > Self.maxBytes }
 
     mutating func add(_ page: KeyspaceQueryResult) {

@@ -73,10 +73,7 @@ extension RedisConnection {
         case .value(let record) where record.contentType.isCollection:
             reply(&output) { $0.appendError(ErrorReply.wrongType) }
         case .value(let record):
-            guard record.valueLength < ReplyBudget.minReplySize || node.context.canStartLargeRead
-            else {
-                return false
-            }
+            guard node.context.mayReply(with: record.valueLength, to: id) else { return false }
             output.appendBulk(record.value)
         }
         let number = Self.getNumber

@@ -22,7 +22,7 @@ extension RedisConnection {
         into prefetches: inout [RecordStore.Prefetch]
     ) -> Bool {
         guard input.count <= Self.maxPreparedInput, wantsInput, caller.isAuthenticated,
-            output.count < IOBuffer.outputHighWaterMark,
+            !output.isBacklogged,
             pendingCommand == nil, !decoder.isSkipping
         else { return false }
         prepared = parseBatch(input.readable, node)
@@ -38,7 +38,7 @@ extension RedisConnection {
     func takePrepared(_ output: borrowing IOBuffer) -> ParsedBatch? {
         guard let ahead = prepared else { return nil }
         prepared = nil
-        if wantsInput, output.count < IOBuffer.outputHighWaterMark { return ahead }
+        if wantsInput, !output.isBacklogged { return ahead }
         batch.removeAll(keepingCapacity: true)
         decoder.reset()
         return nil
@@ -67,7 +67,10 @@ extension RedisConnection {
         // A login lifts the limits for the next command, so that is not parsed ahead.
         let isAuthenticated = caller.isAuthenticated
         decoder.limits =
-            isAuthenticated ? RESPLimits(maxBulkLength: maxBulkLength) : Self.limitsBeforeLogin
+            isAuthenticated
+            ? RESPLimits(
+                maxBulkLength: maxBulkLength, maxCommandLength: node.context.limits.maxCommandSize)
+            : Self.limitsBeforeLogin
         hashes.removeAll(keepingCapacity: true)
         var parsedBatch = ParsedBatch()
         parsing: while batch.count < (isAuthenticated ? Self.batchSize : 1) {

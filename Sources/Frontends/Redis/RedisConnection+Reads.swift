@@ -31,7 +31,7 @@ extension RedisConnection {
     @inline(__always)
     func beginRead(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, node: inout Node) -> Int? {
         let size = node.expectedBytes(key, hash)
-        guard size < ReplyBudget.minReplySize,
+        guard size < node.context.budget.minLargeSize,
             node.begin(
                 getting: key, hash, level: state.readLevel,
                 RequestID(session: id, number: queue.nextNumber))

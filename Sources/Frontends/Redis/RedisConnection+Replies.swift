@@ -12,7 +12,8 @@ extension RedisConnection {
         guard queue.isEmpty else {
             write(&scratch)
             queue.append(ready: scratch.bytes)
-            return scratch.removeAll()
+            scratch.removeAll()
+            return scratch.shrink(keeping: Connection.readSize)
         }
         let start = output.count
         write(&output)
@@ -39,7 +40,9 @@ extension RedisConnection {
         case .entry, .atomic: size = response.valueBytes
         case .failure:
             pendingCommand?.recordFailure(number)
-            keyCollectors[number] = nil
+            if keyCollectors.removeValue(forKey: number) != nil {
+                node.context.budget.release(MemoryHolder(.listings, session: id, number: number))
+            }
         default: break
         }
         if continueScript(response, number, node: &node) { return }
@@ -146,18 +149,34 @@ extension RedisConnection {
     private var isExecRunning: Bool { barrierRequest.flatMap { queue.pendingExec($0) } != nil }
 
     /// Sends a Pub/Sub message, after the replies to all earlier commands.
-    package func deliver(_ message: PublishedMessage, output: inout IOBuffer) {
+    package func deliver(
+        _ message: PublishedMessage, _ payloads: SharedPayloads, output: inout IOBuffer
+    ) {
         guard mayReceive(message), hasRoomForPush(output) else { return }
         let prefix = Subscriptions.shardPrefix
         let isShardChannel = message.channel.starts(with: prefix)
-        push(&output, waitsForExec: false) {
-            $0.appendPushHeader(message.pattern == nil ? 3 : 4, state.version)
-            $0.appendBulk(
+        func appendHeader(to buffer: inout IOBuffer) {
+            buffer.appendPushHeader(message.pattern == nil ? 3 : 4, state.version)
+            buffer.appendBulk(
                 isShardChannel ? "smessage" : message.pattern == nil ? "message" : "pmessage")
-            if let pattern = message.pattern { $0.appendBulk(pattern) }
-            $0.appendBulk(Array(message.channel.dropFirst(isShardChannel ? prefix.count : 0)))
-            $0.appendBulk(message.payload)
+            if let pattern = message.pattern { buffer.appendBulk(pattern) }
+            buffer.appendBulk(
+                isShardChannel ? Array(message.channel.dropFirst(prefix.count)) : message.channel)
         }
+        let size = message.payload.count
+        guard size >= ReplyQueue.minSharedSize, !isInsideReply,
+            !queue.isEmpty || output.count + size > ReplyQueue.sharedWindow
+        else {
+            return push(&output, waitsForExec: false) {
+                appendHeader(to: &$0)
+                $0.appendBulk(message.payload)
+            }
+        }
+        reply(&output) {
+            appendHeader(to: &$0)
+            $0.append(text: "$\(size)\r\n")
+        }
+        queue.append(shared: payloads.share(message.payload))
     }
 
     /// Sends a line of MONITOR output. The line is dropped if the client's output buffer is full.
@@ -169,7 +188,9 @@ extension RedisConnection {
     /// Writes the replies of completed commands in order, stopping at the first command that is
     /// still waiting.
     func flush(_ output: inout IOBuffer, node: inout Node) {
-        while let count = queue.oldestCompletePartCount() {
+        while queue.sharedBytes == 0 || queue.writeSharedPayload(to: &output),
+            let count = queue.oldestCompletePartCount()
+        {
             if queue[0].isSuppressed {
                 var discarded = IOBuffer()
                 guard writeReply(count, to: &discarded, node: &node) else { return }
@@ -211,7 +232,9 @@ extension RedisConnection {
         return true
     }
 
-    var encoder: ReplyEncoder { ReplyEncoder(now: lastInputTime, database: state.database) }
+    var encoder: ReplyEncoder {
+        ReplyEncoder(now: lastInputTime, database: state.database, maxReplySize: maxReplySize)
+    }
 
     /// Writes the reply to a command that made a single request, and updates the connection state
     /// that depends on it.

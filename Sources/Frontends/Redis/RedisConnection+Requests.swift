@@ -4,6 +4,7 @@ package import GrepvineEngine
 import GrepvineQueries
 import GrepvineReplication
 import GrepvineServices
+import GrepvineStorage
 import GrepvineTransport
 
 /// Sends the requests of a command to the node, and follow-up requests when a response is partial.
@@ -62,16 +63,19 @@ extension RedisConnection {
             node.context.replies.holdChunkedReads(of: self.id)
         }
         var hashed = 0..<0
+        let mustYield =
+            node.context.slice.isOver && !isQuick(pendingCommand, arguments, node)
+            || node.pubSub.isBacklogged && mayPublish(pendingCommand)
         while pendingCommand.sentCount < pendingCommand.requestCount {
             if pendingCommand.hasFailed {
                 queue.abandonCommand(pendingCommand.format, state.version)
                 return true
             }
-            guard queue.hasCapacity, output.count < IOBuffer.outputHighWaterMark else {
+            guard queue.hasCapacity, !output.isBacklogged else {
                 return false
             }
             guard !mustWaitForEarlierCommands(pendingCommand) else { return false }
-            guard node.canAcceptRequests else {
+            guard node.canAcceptRequests, !mustYield else {
                 isThrottled = true
                 return false
             }
@@ -79,6 +83,12 @@ extension RedisConnection {
             if pendingCommand.isBarrier { barrierRequest = id.number }
             let index = pendingCommand.sentCount
             pendingCommand.sentCount += 1
+            if node.replica.store.hasLargeRecords,
+                case .readCommand(_, let key) = pendingCommand.format
+            {
+                let length = node.replica.valueLength(of: key, Partition(of: key))
+                node.context.slice.charge(bytes: length)
+            }
             if pendingCommand.isRead, !state.cachesReply,
                 beginRead(index, of: pendingCommand, arguments, hashed: &hashed, node: &node)
             {
@@ -112,6 +122,11 @@ extension RedisConnection {
                 var (request, size) = request(pendingCommand.requestKind, index, arguments, node)
                 if case .atomic(let key, let command) = request {
                     size = max(size, node.expectedReplySize(of: command, on: key))
+                    let work = node.replica.workSize(of: command, on: key)
+                    if work > 0 {
+                        node.context.replies.sessionsWithoutDeadlines.insert(self.id)
+                        if node.isKeyIdle(arguments[1], for: self.id) { size = max(size, work) }
+                    }
                     if command.isScript { singleKeyScript = (id.number, key, command) }
                 }
                 queue.append(
@@ -122,6 +137,30 @@ extension RedisConnection {
             }
         }
         return true
+    }
+
+    private func mayPublish(_ command: PendingCommand) -> Bool {
+        switch command.requestKind {
+        case .publish: return true
+        case .transaction(let transaction):
+            if case .command = transaction.body { return false }
+            return true
+        default: return false
+        }
+    }
+
+    /// Returns whether a command accesses one small value, so that it needs no `TimeSlice`.
+    private func isQuick(
+        _ command: PendingCommand, _ arguments: RESPArguments, _ node: borrowing Node
+    ) -> Bool {
+        switch command.requestKind {
+        case .atomic(let atomic, let key):
+            return !node.replica.mayBeSlow(atomic, on: Key(Array(arguments[key])))
+        case .set(let options): return arguments[options.valueIndex].count <= TimeSlice.quickSize
+        case .get where command.requestCount == 1:
+            return node.expectedBytes(arguments[1]) <= TimeSlice.quickSize
+        default: return false
+        }
     }
 
     /// Returns the transaction with the client's rights and its tracking of keys.
@@ -231,18 +270,20 @@ extension RedisConnection {
     func collect(_ page: inout KeyspaceQueryResult, _ number: UInt64, node: inout Node) -> Bool {
         guard var collector = keyCollectors.removeValue(forKey: number) else { return false }
         collector.add(page)
-        guard collector.needsNextPage(after: page) else {
+        let request = RequestID(session: id, number: number)
+        let holder = MemoryHolder(.listings, request)
+        guard collector.isWaiting || collector.needsNextPage(after: page) else {
+            node.context.budget.release(holder)
             if case .listing(let selection) = collector.goal, var transaction = transactions[number]
             {
                 guard !collector.isFull else {
-                    let request = RequestID(session: id, number: number)
                     node.context.effects.append(
                         .reply(.failure(KeyCollector.replyTooLarge), request))
                     return true
                 }
                 transaction.listings[selection] = collector.keys
                 transactions[number] = transaction
-                node.run(transaction, RequestID(session: id, number: number))
+                node.run(transaction, request)
                 return true
             }
             page.keys = collector.keys
@@ -255,8 +296,12 @@ extension RedisConnection {
                 collector.isFull ? KeyspaceQueryResult.rejected.count : UInt64(collector.count)
             return false
         }
-        requestPage(
-            for: collector, from: page.cursor, RequestID(session: id, number: number), &node)
+        // The end of a wait arrives as an empty page.
+        collector.isWaiting = !node.context.reserve(
+            collector.footprint, for: holder,
+            then: .effect(.keys(KeyspaceQueryResult(cursor: page.cursor), request)))
+        keyCollectors[number] = collector
+        if !collector.isWaiting { requestPage(for: collector, from: page.cursor, request, &node) }
         return true
     }
 
@@ -315,6 +360,7 @@ extension RedisConnection {
             _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
             return flush(&output, node: &node)
         }
+        node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
         let next: Request =
             hasCapacity ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
         node.handle(

@@ -68,7 +68,9 @@ extension RedisConnection {
         switch write.kind {
         case .atomic: break
         case .elementRead:
-            guard node.mayBeChunked(arguments[1], readBy: self.id) else { return false }
+            guard count - 2 <= DataCommands.maxRepeats,
+                node.mayBeChunked(arguments[1], readBy: self.id)
+            else { return false }
         case .expiry: guard state.writeLevel != .one else { return false }
         case .set: guard SetOptions.needsAtomicCommand(arguments) else { return false }
         case .delete:
@@ -85,6 +87,8 @@ extension RedisConnection {
             node.isKeyIdle(arguments[1], for: self.id)
             ? node.expectedBytes(arguments[1], parsed.hash) : 0
         let key = Key(Array(arguments[1]))
+        if node.replica.workSize(of: command, on: key) > TimeSlice.quickSize { return false }
+        if node.context.slice.isOver, node.replica.mayBeSlow(command, on: key) { return false }
         let format =
             write.kind == .elementRead ? .readCommand(command, of: key) : command.writeFormat
         enqueue(parsed.command, write.number, format, size: max(command.size, stored), node: &node)

@@ -63,8 +63,8 @@ package final class RedisConnection {
     @exclusivity(unchecked) var prefixedCommand = PrefixedCommand()
     /// The partial result of the oldest command, if only some of its keys have completed.
     @exclusivity(unchecked) var multiKeyResult = MultiKeyResult()
-    /// True if the node had no capacity for the next request. The caller must call `receive` again
-    /// when capacity is available.
+    /// True if the node had no capacity or no time for the next request. The caller must call
+    /// `receive` again when it has both.
     @exclusivity(unchecked) package internal(set) var isThrottled = false
     /// Tracks the cold values that must be loaded from disk before the next commands run.
     @exclusivity(unchecked) package var coldValueWait = ColdValueWait()
@@ -72,6 +72,8 @@ package final class RedisConnection {
     @exclusivity(unchecked) var grepBytes = 0
     /// When input was last processed. TTLs in replies are relative to this time.
     @exclusivity(unchecked) var lastInputTime: MonotonicAndWallTime
+    /// The node's limit on the size of one reply, in bytes.
+    @exclusivity(unchecked) var maxReplySize = Int.max
     /// The start time of the commands that are being executed.
     @exclusivity(unchecked) var readTime = Instant.start
     @exclusivity(unchecked) package var answered = AnsweredRequests(.redis) {
@@ -112,8 +114,6 @@ package final class RedisConnection {
     }
 
     static let batchSize = 32
-    /// Maximum size of the input buffer in bytes: the largest command plus 64 KiB.
-    package static let maxInputSize = RESPLimits().maxCommandLength + 1 << 16
 
     package init(
         id: UInt64, address: String, limits: NodeLimits, commandStats: CommandMonitoring,
@@ -161,12 +161,14 @@ package final class RedisConnection {
     package func receive(_ input: inout IOBuffer, node: inout Node, output: inout IOBuffer) {
         defer { node.endBatch() }
         (lastInputTime, lastActivityTime) = (node.now, node.now)
+        if maxReplySize == .max { maxReplySize = node.context.limits.maxReplySize }
         readTime = coldValueWait.readTime(now: node.now.instant)
-        isThrottled = false
+        (isThrottled, queue.maxBytes) = (false, 8 * output.highWaterMark)
         if !hasCaller { openCaller(node: &node) }
-        guard resumePendingCommand(&input, node: &node, output: &output) else { return }
+        if isMidCommand, !resumePendingCommand(&input, node: &node, output: &output) { return }
         var ahead = takePrepared(output)
-        while wantsInput, output.count < IOBuffer.outputHighWaterMark {
+        var batches = 0
+        while wantsInput, !output.isBacklogged {
             if output.count >= Self.maxOutputBeforeLogin, !caller.isAuthenticated {
                 isClosing = true
                 return
@@ -179,7 +181,7 @@ package final class RedisConnection {
             }
             var consumed = 0
             for (position, parsed) in batch.enumerated()
-            where !isClosing && output.count < IOBuffer.outputHighWaterMark {
+            where !isClosing && !output.isBacklogged {
                 if parsed.name != Self.get, parsed.name != Self.set {
                     node.isBatching =
                         position + 1 < batch.count
@@ -222,6 +224,9 @@ package final class RedisConnection {
                 isClosing = true
             }
             if parsedBatch.isExhausted { return }
+            // Quick commands may exceed the time slice by a few batches.
+            batches += 1
+            if batches >= 16, !input.isEmpty, node.context.slice.isOver { isThrottled = true }
         }
     }
 
@@ -429,12 +434,5 @@ package final class RedisConnection {
         (transactions, keyCollectors, databaseFlush) = ([:], [:], nil)
         queue.removeAll()
         node.handle(.sessionClosed(id), at: node.now)
-    }
-
-    /// Releases the memory that was allocated for commands with many arguments. Call this when the
-    /// connection is idle.
-    package func shrink() {
-        decoder.shrink()
-        queue.shrink()
     }
 }

@@ -9,6 +9,7 @@ struct ReplyEncoder {
     let now: MonotonicAndWallTime
     /// The selected database, whose prefix is removed from key names in replies.
     let database: Int
+    let maxReplySize: Int
 
     func append(_ part: ReplyQueue.Part, to output: inout IOBuffer) {
         switch part.result {
@@ -51,7 +52,7 @@ struct ReplyEncoder {
             if case .grep(let grep) = part.format {
                 GrepCommands.append(grep, part.version, to: &output)
             }
-        case .response, .fetched, .abandoned, nil:
+        case .response, .fetched, .shared, .abandoned, nil:
             preconditionFailure("cannot encode a reply for \(part)")
         }
     }
@@ -81,7 +82,7 @@ struct ReplyEncoder {
             to: &value,
             AtomicCommand.Context(
                 now: now.wall, microseconds: now.instant.nanoseconds / 1000 % 1000,
-                maxValueSize: .max))
+                maxValueSize: .max, maxReplySize: maxReplySize))
     }
 
     func append(

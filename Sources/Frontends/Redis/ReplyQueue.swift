@@ -37,14 +37,20 @@ struct ReplyQueue {
         indirect case text(String)
         /// An already encoded reply, from a command that completed immediately.
         case bytes([UInt8])
+        /// The content of a bulk string that other connections send too.
+        case shared(SharedPayloads.Payload)
         /// Terminates a command that failed before all of its requests were sent.
         case abandoned
     }
 
-    /// No new request starts once the queue holds this many entries (`parts`, one per request) or
-    /// bytes.
-    private static let limits = (parts: 1024, bytes: 8 << 20)
-
+    /// No new request starts once the queue holds this many entries, one per request.
+    private static let maxParts = 1024
+    /// The size from which a message is cheaper to share than to copy.
+    static let minSharedSize = 1024
+    /// The size up to which the output is filled with copies of shared payloads.
+    static let sharedWindow = 60 << 10
+    /// The approximate memory of an entry apart from its contents, in bytes.
+    private static let partOverhead = MemoryLayout<Part>.stride + 48
     /// The size in bytes up to which `records` grows. Further records are kept as responses.
     private static let maxRecordBytes = 64 << 10
 
@@ -62,6 +68,15 @@ struct ReplyQueue {
     private var fullyQueuedCommands = 0
     /// Total size in bytes of the queued results, with estimates for those that have not arrived.
     private(set) var bytes = 0
+    /// The value of `bytes` at which no new request starts.
+    var maxBytes = 8 << 20
+    /// The memory of the results that have arrived, of the encoded replies and of the shared
+    /// payloads, in bytes.
+    private(set) var resultBytes = 0
+    private(set) var encodedBytes = 0
+    private(set) var sharedBytes = 0
+    /// How much of the oldest shared payload is in the output.
+    private var sharedOffset = 0
     /// If true, the replies to commands queued from now on are discarded (CLIENT REPLY).
     var isSuppressed = false
 
@@ -73,7 +88,7 @@ struct ReplyQueue {
     var isReady: Bool { head < parts.count && parts[head].result != nil }
 
     /// True if the queue is below its limits, so that another request may start.
-    var hasCapacity: Bool { count < Self.limits.parts && bytes < Self.limits.bytes }
+    var hasCapacity: Bool { count < Self.maxParts && bytes < maxBytes }
 
     /// The number that the next queued request will get.
     var nextNumber: UInt64 { headNumber &+ UInt64(count) }
@@ -92,11 +107,40 @@ struct ReplyQueue {
         append(Part(format: format, version: version, isLast: true, size: size, command: command))
     }
 
-    mutating func append(ready reply: [UInt8]) {
-        append(
-            Part(
-                format: .get, version: .two, isLast: true, size: reply.count, result: .bytes(reply))
-        )
+    mutating func append(ready reply: [UInt8]) { append(.bytes(reply), size: reply.count) }
+
+    mutating func append(shared payload: SharedPayloads.Payload) {
+        append(.shared(payload), size: payload.bytes.count)
+    }
+
+    private mutating func append(_ result: PartResult, size: Int) {
+        append(Part(format: .get, version: .two, isLast: true, size: size, result: result))
+        countMemory(at: parts.count - 1, sign: 1)
+    }
+
+    @inline(__always)
+    private mutating func countMemory(at index: Int, sign: Int) {
+        let size = parts[index].size
+        switch parts[index].result {
+        case nil: break
+        case .bytes: encodedBytes += sign * (size + Self.partOverhead)
+        case .shared:
+            sharedBytes += sign * size
+            encodedBytes += sign * Self.partOverhead
+        default: resultBytes += sign * size
+        }
+    }
+
+    /// Writes the oldest entry if it is a shared payload. Returns false if a part of it is left.
+    mutating func writeSharedPayload(to output: inout IOBuffer) -> Bool {
+        guard case .shared(let payload) = parts[head].result else { return true }
+        let end = min(payload.bytes.count, sharedOffset + max(0, Self.sharedWindow - output.count))
+        payload.bytes[sharedOffset..<end].withUnsafeBytes { output.append($0) }
+        sharedOffset = end % payload.bytes.count
+        guard end == payload.bytes.count else { return false }
+        output.append("\r\n")
+        remove(1)
+        return true
     }
 
     /// Attaches timing information to the newest entry. A command that only waits for earlier
@@ -126,6 +170,7 @@ struct ReplyQueue {
         parts[index].result = result
         bytes += size - parts[index].size
         parts[index].size = size
+        countMemory(at: index, sign: 1)
         return true
     }
 
@@ -244,6 +289,7 @@ struct ReplyQueue {
     mutating func remove(_ count: Int) {
         for index in head..<head + count {
             bytes -= parts[index].size
+            countMemory(at: index, sign: -1)
             if parts[index].isLast { fullyQueuedCommands -= 1 }
             if case .fetched(_?) = parts[index].result { recordCount -= 1 }
             // Release the result now, because the slot is reclaimed only later.
@@ -257,7 +303,7 @@ struct ReplyQueue {
         head += count
         headNumber &+= UInt64(count)
         readyParts = 0
-        if head == parts.count || head >= 1024 {
+        if head == parts.count || head >= max(Self.maxParts, parts.count / 2) {
             parts.removeFirst(head)
             head = 0
         }
@@ -266,8 +312,11 @@ struct ReplyQueue {
     /// Empties the queue. Results that arrive later for the removed requests are ignored.
     mutating func removeAll() { remove(count) }
 
-    /// Frees the buffer of records if it is not in use.
-    mutating func shrink() { if recordCount == 0 { records = [] } }
+    /// Frees the buffers that are not in use.
+    mutating func shrink() {
+        if recordCount == 0 { records = [] }
+        if isEmpty, parts.capacity > 64 { parts = [] }
+    }
 }
 
 /// Specifies how the results of a command's requests are encoded as its RESP reply.

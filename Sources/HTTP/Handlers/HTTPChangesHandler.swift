@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineReports
 import GrepvineServices
 import GrepvineTransport
@@ -17,6 +18,9 @@ struct HTTPChangesHandler: HTTPHandler {
     private var stream: UInt64?
     private var isAwaitingBatch = true
     private var hasLastBatch = false
+    private(set) var heldBytes = 0
+    /// The large values of the batch, which the stream keeps shared until its next poll.
+    private(set) var sharedBytes = 0
 
     static let limits = 1...Int(Int32.max)
 
@@ -78,6 +82,7 @@ struct HTTPChangesHandler: HTTPHandler {
         room = room.map { $0 - changes }
         hasLastBatch = room == 0 || !follows && batch.isCaughtUp && batch.cursor != nil
         encoder.startBatch(batch)
+        for event in batch.events { count(event) }
         write(&call, &node, &output)
     }
 
@@ -102,6 +107,15 @@ struct HTTPChangesHandler: HTTPHandler {
         if let stream = stream.take() { call.submit(.changesCancel(stream: stream), &node) }
     }
 
+    private mutating func count(_ event: ChangeEvent) {
+        heldBytes += MemoryLayout<ChangeEvent>.stride
+        if case .hit(let hit) = event { heldBytes += hit.size }
+        guard case .change(let change) = event else { return }
+        let size = change.value?.count ?? 0
+        heldBytes += change.key.bytes.count
+        if size < MemoryBudget.smallSize { heldBytes += size } else { sharedBytes += size }
+    }
+
     private func beginResponse(_ call: inout HTTPCall, _ output: inout IOBuffer) {
         let headers = [
             .contentType(HTTPGrepHandler.contentType), HTTPHeader("cache-control", "no-store"),
@@ -124,8 +138,10 @@ struct HTTPChangesHandler: HTTPHandler {
                 chunk.removeAll()
                 encoder.append(to: &chunk, upTo: HTTPGrepHandler.chunkSize)
                 if !chunk.isEmpty { call.write(UnsafeRawBufferPointer(chunk.readable), &output) }
+                if encoder.hasMore, node.context.slice.isOver { return call.yield() }
             }
         }
+        if !encoder.hasMore { (heldBytes, sharedBytes) = (0, 0) }
         if hasLastBatch, !encoder.hasMore { end(&call, &node, &output) }
     }
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineEngine
+import GrepvineReplication
 import GrepvineReports
 import GrepvineServices
 import GrepvineTransport
@@ -18,6 +19,7 @@ struct HTTPGrepHandler: HTTPHandler {
     private(set) var successor: (any HTTPHandler)?
 
     var isCancelledByHalfClose: Bool { true }
+    var heldBytes: Int { encoder.heldBytes }
 
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
         throws(HTTPProblem)
@@ -67,6 +69,7 @@ struct HTTPGrepHandler: HTTPHandler {
             chunk.removeAll()
             encoder.append(to: &chunk, upTo: Self.chunkSize)
             call.write(UnsafeRawBufferPointer(chunk.readable), &output)
+            if encoder.hasMore, node.context.slice.isOver { return call.yield() }
         }
         self.stream = nil
         guard !encoder.isFinished else { return call.endStream(&output) }

@@ -28,7 +28,6 @@ struct HTTPIngestHandler: HTTPHandler {
     private var isHolding = false
     private var result = IngestResult()
     private var failure: HTTPProblem?
-    private var reservedBytes = 0
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
         template = try IngestBatch(parametersOf: call)
@@ -74,7 +73,7 @@ struct HTTPIngestHandler: HTTPHandler {
             // A yield restarts the client timeout, so a part of a document must not cause one.
             if !isHolding, inFlight.isEmpty, splitter.canFlush { call.yield() }
         }
-        try updateReservation(&call, &node)
+        updateReservation(&call, &node)
     }
 
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -124,7 +123,7 @@ struct HTTPIngestHandler: HTTPHandler {
         guard idempotent?.isWriting != false else { return }
         submitBatches(&call, &node)
         if idempotent != nil { splitHeldBody(&call, &node) }
-        try updateReservation(&call, &node)
+        updateReservation(&call, &node)
         // A failure waits for the other batches, which could otherwise overtake the client's retry.
         guard inFlight.isEmpty else { return }
         if let failure { throw failure }
@@ -157,7 +156,7 @@ struct HTTPIngestHandler: HTTPHandler {
         let size = splitter.heldBytes + count * template.prefix.count
         do throws(Failure) {
             isHolding = try node.mustHoldIngest(
-                size: size, count: count, reserved: reservedBytes, isStream: isStream)
+                size: size, count: count, reserved: call.bodyBytes, isStream: isStream)
         } catch {
             throw HTTPProblem.retryLater(error)
         }
@@ -181,18 +180,11 @@ struct HTTPIngestHandler: HTTPHandler {
         }
     }
 
-    /// Counts the memory that the request holds towards the node's limit for request bodies.
-    private mutating func updateReservation(_ call: inout HTTPCall, _ node: inout Node)
-        throws(HTTPProblem)
-    {
+    /// Counts the memory that the request holds towards the `MemoryBudget`.
+    private func updateReservation(_ call: inout HTTPCall, _ node: inout Node) {
         var held = splitter.heldBytes + (idempotent?.heldBytes ?? 0)
         for batch in inFlight.values { held += batch.size }
-        if held > reservedBytes {
-            try call.reserve(held - reservedBytes, &node)
-        } else {
-            call.release(reservedBytes - held, &node)
-        }
-        reservedBytes = held
+        call.holdBody(held, &node)
     }
 
     private func logRejections(_ call: HTTPCall, _ node: inout Node) {

@@ -43,6 +43,7 @@ struct KeyReadHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
+        guard decoding == nil || call.reservePages(after: response, &node) else { return }
         let step: DecodedRead.Step?
         do throws(Failure) { step = try decoding?.receive(response) } catch {
             throw HTTPProblem(error)
@@ -51,21 +52,9 @@ struct KeyReadHandler: HTTPHandler {
         case nil:
             guard case .entry(let entry) = response else { throw HTTPProblem(unexpected: response) }
             try respond(with: entry, &call, &node, &output)
-        case .send(let next):
-            try call.reserve(response.valueBytes, &node)
-            call.submit(next, &node)
+        case .send(let next): call.submit(next, &node)
         case .decode(let entry): call.decode(entry, &node)
-        case .finish(let entry):
-            // The reply budget admitted the read by its stored size, which may be far smaller.
-            let limit = node.context.limits.maxReplyBytes
-            guard
-                entry?.value.count ?? 0 < ReplyBudget.minReplySize
-                    || node.context.replies.budget.unsentBytes < limit
-            else {
-                let text = "unread replies fill this node's reply budget of \(limit) bytes"
-                throw HTTPProblem(Failure(.overloaded, text))
-            }
-            try respond(with: entry, &call, &node, &output)
+        case .finish(let entry): try respond(with: entry, &call, &node, &output)
         }
     }
 

@@ -59,13 +59,7 @@ struct HTTPMCPHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) {
-        var response = response
-        // A read keeps the pages of a collection until it has the last one.
-        if case .atomic = response, tool?.tool.isReadOnly == true {
-            do throws(HTTPProblem) { try call.reserve(response.valueBytes, &node) } catch {
-                response = .failure(Failure(.overloaded, error.detail))
-            }
-        }
+        if tool?.tool.isReadOnly == true, !call.reservePages(after: response, &node) { return }
         proceed(tool?.receive(response, at: node.now.instant), &call, &node, &output)
     }
 

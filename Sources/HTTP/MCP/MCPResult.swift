@@ -97,10 +97,6 @@ struct MCPExcerpt {
 
     static let maxBytes = 500
 
-    init(of line: GrepHit.Line) {
-        self.init(line.bytes, around: line.matches.first?.lowerBound ?? 0)
-    }
-
     /// - Parameter focus: The offset of a byte that the excerpt must include.
     init(_ bytes: [UInt8], around focus: Int = 0) {
         let first = max(0, min(focus - Self.maxBytes / 5, bytes.count - Self.maxBytes))

@@ -54,7 +54,7 @@ extension HTTPRoute {
         "healthy": .boolean, "problems": .array(of: .string), "warnings": .array(of: .string),
         "members": members(
             with: ["problem": .string.orNull, "recovering": .integer],
-            optional: ["activity": activitySchema]),
+            optional: ["activity": activitySchema, "memoryUse": .object()]),
     ])
 
     private static let activitySchema = OpenAPISchema.object([

@@ -52,7 +52,8 @@ extension HTTPRoute {
     private static let putKey = HTTPRoute(
         method: "PUT", path: keyPath, name: "putKey", summary: "Store a value",
         // The handler lowers the limit to max-value-size.
-        permission: .checkedByHandler, body: .buffered(limit: HTTPCall.maxBufferedBytes),
+        permission: .checkedByHandler,
+        body: .buffered(limit: 16 << 20),
         waitsForCapacity: true,
         parameters: KeySchemas.common + [
             .query("ttl", KeySchemas.lifetime, "The lifetime, such as 90s or 7d; never; or keep."),

@@ -45,14 +45,16 @@ extension JournalCreditMessage: DecodablePeerMessage {
     package static let kind = PeerMessageKind.journalCredit
 
     package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 8)
+        var body = ByteWriter(capacity: 16)
         body.write(batch)
+        if let maxBytes { body.write(UInt64(maxBytes)) }
         return body.bytes
     }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count >= 8 else { return nil }
         self.init(batch: body.word(at: 0))
+        if body.count >= 16 { maxBytes = Int(clamping: body.word(at: 8)) }
     }
 }
 
@@ -83,10 +85,11 @@ extension JournalBatchMessage: DecodablePeerMessage {
         var body = ByteWriter(capacity: 64 + 96 * entries.count)
         body.write(number)
         body.write(status.rawValue)
-        body.write(flags: followsHole, isAtHead, coverage != nil)
+        body.write(flags: followsHole, isAtHead, coverage != nil, nextBytes > 0)
         body.write(reached)
         body.write(oldest)
         body.write(instant: sentAt)
+        if nextBytes > 0 { body.write(UInt32(clamping: nextBytes)) }
         coverage?.write(to: &body)
         body.write(UInt32(entries.count))
         var hits = HitList()
@@ -102,9 +105,10 @@ extension JournalBatchMessage: DecodablePeerMessage {
         var reader = ByteReader(Array(body))
         guard let number = reader.readUInt64(),
             let status = reader.readUInt8().flatMap(Status.init(rawValue:)),
-            let flags = reader.readUInt8(), flags < 8, let reached = reader.readPosition(),
+            let flags = reader.readUInt8(), flags < 16, let reached = reader.readPosition(),
             let oldest = reader.readUInt64(),
-            let sentAt = reader.readInstant()
+            let sentAt = reader.readInstant(),
+            let nextBytes = flags & 8 == 0 ? UInt32(0) : reader.readUInt32()
         else { return nil }
         let coverage = flags & 4 == 0 ? nil : JournalCoverage(reading: &reader)
         guard flags & 4 == 0 || coverage != nil, let entries = Self.readEntries(&reader, of: body)
@@ -112,7 +116,7 @@ extension JournalBatchMessage: DecodablePeerMessage {
         self.init(
             number: number, status: status, followsHole: flags & 1 != 0, entries: entries,
             reached: reached, isAtHead: flags & 2 != 0, oldest: oldest,
-            sentAt: sentAt, coverage: coverage)
+            sentAt: sentAt, coverage: coverage, nextBytes: Int(nextBytes))
     }
 
     /// Reads the entries, and the list of their hits that ends the body.
@@ -135,7 +139,9 @@ extension JournalBatchMessage: DecodablePeerMessage {
         guard !hitIndexes.isEmpty else { return reader.remaining == 0 ? entries : nil }
         let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
         guard let hits = HitList(decoding: rest), hits.count == hitIndexes.count else { return nil }
-        for (index, hit) in zip(hitIndexes, hits) { entries[index].content = .hit(hit) }
+        for (number, index) in hitIndexes.enumerated() {
+            entries[index].content = .hit(PackedHit(number, of: hits))
+        }
         return entries
     }
 }
@@ -151,7 +157,7 @@ extension JournalBatchMessage.Entry.Content {
             state.write(to: &body)
         case .hit(let hit):
             body.write(Self.hitTag)
-            hits.append(hit)
+            if hits.isEmpty { hits = hit.list } else { hits.append(0, of: hit.list) }
         case .unsearched(let key, let version):
             body.write(UInt8(2))
             body.write(uint16Prefixed: key.bytes)

@@ -71,6 +71,9 @@ package struct JournalSubscribeMessage: Equatable {
 package struct JournalCreditMessage: Equatable {
     /// The number of the last batch received, plus one. The owner ignores any other number.
     var batch: UInt64
+    /// The size that the entries must not exceed; nil for any. It is at least the `nextBytes` of
+    /// the last batch.
+    var maxBytes: Int?
 }
 
 /// Closes a subscription. There is no reply.
@@ -111,7 +114,7 @@ package struct JournalBatchMessage: Equatable {
             case change(Key, ChangedState)
             /// A version that matches the followed grep, or whose value is unreadable. A followed
             /// grep has no `change` entries.
-            case hit(GrepHit)
+            case hit(PackedHit)
             /// A version that the followed grep selects but could not search in full here, for
             /// example because its partition has moved away. Another owner may have searched it.
             case unsearched(Key, Version)
@@ -141,6 +144,8 @@ package struct JournalBatchMessage: Equatable {
     var sentAt = Instant.start
     /// The coverage of the partitions, in batch 0 and within a `progressInterval` of a change.
     var coverage: JournalCoverage?
+    /// The size of the next entry, if it is known and the credit had `maxBytes`; otherwise 0.
+    var nextBytes = 0
 }
 
 /// The period in which a journal has recorded everything that its node stored in each partition.

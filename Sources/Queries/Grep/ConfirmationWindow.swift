@@ -17,6 +17,7 @@ struct ConfirmationWindow {
     }
 
     var isEmpty: Bool { next == hits.count }
+    var memory: Int { hits.memory }
 
     /// Whether the first hit may be returned.
     var isReady: Bool { !isEmpty && isConfirmed[next] }
@@ -34,6 +35,7 @@ struct ConfirmationWindow {
         guard isReady else { return false }
         output.append(next, of: hits)
         next += 1
+        if isEmpty { self = ConfirmationWindow() }
         return true
     }
 

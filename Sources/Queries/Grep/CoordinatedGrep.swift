@@ -1,4 +1,4 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 package import GrepvineReplication
 import GrepvineScan
 import GrepvineSearch
@@ -39,6 +39,10 @@ package struct CoordinatedGrep {
         var epoch = UInt64.max
         /// Whether a deferred search resumes on all owners.
         var resumesOnAllOwners = false
+        /// The maximum size of a batch, for which memory is reserved.
+        var allowance = 0
+        /// The size of the hit that the replica has held back, or 0.
+        var neededBytes = 0
 
         var isDeferred: Bool { owner == .none }
     }
@@ -59,6 +63,10 @@ package struct CoordinatedGrep {
     var summary = GrepSummary()
     /// The client request that is waiting for the next batch.
     package var pendingRequest: RequestID?
+    /// The size of the hits that the front end keeps until the grep ends.
+    package var collectedBytes = 0
+    /// The part of `collectedBytes` for which memory is reserved.
+    var reservedBytes = 0
     let startedAt: Instant
     /// The span of the request that started a traced grep.
     var span: OpenSpan?
@@ -118,6 +126,10 @@ package struct CoordinatedGrep {
         sources[index].partitions.subtract(batch.skipped.partitions)
         if let key = batch.hits.lastKey { sources[index].lastKey = key }
         merger.append(batch.hits, from: index)
+        sources[index].neededBytes = batch.neededBytes
+        if batch.neededBytes == 0, (1...Self.batchBytes).contains(batch.hits.memory) {
+            sources[index].allowance = min(sources[index].allowance, SearchTask.maxPrefetchBytes)
+        }
         if batch.isTruncated, let key = batch.hits.lastKey {
             markMissing(PartitionSet([Partition(of: key)]), .bytes)
         }
@@ -236,9 +248,7 @@ package struct CoordinatedGrep {
         var line = 0
         if query.output == .lines, hits.entries[last].totals.matchingLines > remaining {
             summary.limitReached = true
-            var hit = hits[last]
-            line = hit.keepFirst(remaining, after: query.contextAfter)
-            hits.replaceLast(with: hit)
+            line = hits.keepFirst(remaining, after: query.contextAfter)
         }
         let hit = hits.entries[last]
         if let maxBytes = query.maxReplyBytes, replyBytes > 0, replyBytes + hit.size > maxBytes {
@@ -290,32 +300,5 @@ extension GrepSummary {
         } else {
             nodeStats.append(NodeSearchStats(node: owner, name: "", stats: work))
         }
-    }
-}
-
-extension DocumentHit {
-    /// Keeps only the first `count` matching lines and their context. Returns the number of the
-    /// last matching line kept.
-    package mutating func keepFirst(_ count: Int, after: Int) -> Int {
-        var seen = 0
-        var end = lines.count
-        var last = 0
-        for (index, line) in lines.enumerated() where line.isMatch {
-            seen += 1
-            guard seen == count else { continue }
-            last = line.number
-            end = index + 1
-            while end < lines.count, !lines[end].isMatch,
-                lines[end].number - line.number <= after
-            { end += 1 }
-            break
-        }
-        lines.removeSubrange(end...)
-        matchingLines = min(matchingLines, count)
-        matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
-        // The offset at which binary content was found describes the whole document, so a hit that
-        // is cut short omits it.
-        binaryOffset = nil
-        return last
     }
 }

@@ -58,17 +58,19 @@ extension GrepCoordinator {
             guard let stream = streams[id] else { return }
             let after = stream.isAtQuorum ? stream.merger.lastKey : after
             let end = batchDeadline(with: owner, for: id, context)
+            let allowance = context.budget.spareGrepAllowance
             streams[id]?.add(
                 CoordinatedGrep.ReplicaSearch(
                     owner: owner, attempts: attempts, partitions: partitions, search: search,
                     lastKey: after, requestedAt: context.now.instant,
-                    deadline: end, hedgeOf: hedgeOf, epoch: context.epoch))
+                    deadline: end, hedgeOf: hedgeOf, epoch: context.epoch, allowance: allowance))
+            countMemory(of: id, &context)
             streamIDBySearch[search] = id
             hedging.budget.recordRequest()
             var message = GrepOpenMessage(
                 partitions: partitions, after: after, position: stream.start,
                 query: stream.query(about: partitions))
-            message.allowsStale = attempts.allowsStale
+            (message.allowsStale, message.allowance) = (attempts.allowsStale, allowance)
             message.unconfirmed = stream.confirming?.hits.filter { hit in
                 partitions.contains(Partition(of: hit.key)) && after.map { $0 < hit.key } ?? true
             }
@@ -185,9 +187,11 @@ extension GrepCoordinator {
         else { return }
         let end = batchDeadline(with: source.owner, for: id, context)
         streams[id]?.wait(for: index, since: context.now.instant, until: end)
-        if !context.send(
-            GrepNextMessage(batch: source.batchesReceived), source.search, to: source.owner)
-        {
+        let allowance = max(source.allowance, context.budget.spareGrepAllowance)
+        streams[id]?.sources[index].allowance = allowance
+        countMemory(of: id, &context)
+        let message = GrepNextMessage(batch: source.batchesReceived, allowance: allowance)
+        if !context.send(message, source.search, to: source.owner) {
             context.events.append(.searchSendFailed(source.search))
         }
     }

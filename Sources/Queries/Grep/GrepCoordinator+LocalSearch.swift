@@ -68,6 +68,7 @@ extension GrepCoordinator {
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
         task.newerVersions = newer
+        task.allowance = message.allowance
         context.effects.append(.search(task))
     }
 
@@ -118,22 +119,25 @@ extension GrepCoordinator {
     }
 
     /// Handles a request for the next batch. Duplicate and reordered requests are recognised by the
-    /// batch number and ignored.
+    /// batch number, and only keep the search open.
     package mutating func onGrepNext(
-        _ request: UInt64, batch: UInt64, from peer: NodeID, _ context: inout NodeContext
+        _ message: GrepNextMessage, _ request: UInt64, from peer: NodeID,
+        _ context: inout NodeContext
     ) {
         guard let id = localSearchID(of: peer, request: request) else {
             return deliver(GrepBatchMessage(.unavailable), of: request, to: peer, &context)
         }
-        guard localSearches[id]?.isBatchRequested == false, localSearches[id]?.batchesSent == batch
+        localSearches[id]?.lastUse = context.now.instant
+        guard localSearches[id]?.isBatchRequested == false,
+            localSearches[id]?.batchesSent == message.batch
         else { return }
         localSearches[id]?.isBatchRequested = true
-        localSearches[id]?.lastUse = context.now.instant
+        let next = NodeEffect.searchNext(id, allowance: message.allowance)
         if let report = localSearches[id]?.prefetched.take() {
-            if !report.state.isFinal { context.effects.append(.searchNext(id)) }
+            if !report.state.isFinal { context.effects.append(next) }
             deliver(report, &context)
         } else {
-            context.effects.append(.searchNext(id))
+            context.effects.append(next)
         }
     }
 
@@ -167,8 +171,6 @@ extension GrepCoordinator {
 
     private mutating func deliver(_ report: SearchResultBatch, _ context: inout NodeContext) {
         guard let search = localSearches[report.id] else { return }
-        var report = report
-        let isTruncated = report.hits.truncateToFrame()
         localSearches[report.id]?.isBatchRequested = false
         localSearches[report.id]?.batchesSent += 1
         localSearches[report.id]?.skipped = SkippedPartitions()
@@ -180,7 +182,7 @@ extension GrepCoordinator {
         var batch = GrepBatchMessage(
             number: search.batchesSent, report.state, skipped: search.skipped, work: report.work,
             hits: report.hits)
-        batch.isTruncated = isTruncated
+        (batch.isTruncated, batch.neededBytes) = (report.isTruncated, report.neededBytes)
         batch.isBudgetExhausted = report.isBudgetExhausted
         deliver(batch, of: search.request, to: search.peer, &context)
     }
@@ -226,44 +228,6 @@ extension SearchState {
         case .unavailable: .unavailable
         case .overloaded: .overloaded
         default: nil
-        }
-    }
-}
-
-extension HitList {
-    /// The maximum size of one hit's encoded lines. The rest of a frame is for the other hits.
-    fileprivate static let maxHitBytes = FrameHeader.maxFrameSize - (1 << 20)
-
-    /// Shortens an oversized hit, which is always the last in its batch. Returns whether there was
-    /// one.
-    fileprivate mutating func truncateToFrame() -> Bool {
-        guard bytes.count > Self.maxHitBytes, var hit = last, hit.exceedsFrame else { return false }
-        hit.truncateToFrame()
-        replaceLast(with: hit)
-        return true
-    }
-}
-
-extension DocumentHit {
-    /// Whether the hit's encoded lines and match offsets are too large for one frame.
-    var exceedsFrame: Bool { HitLineCodec.size(of: lines) > HitList.maxHitBytes }
-
-    /// Shortens the hit until it fits into a frame. It drops trailing matching lines first, then
-    /// the context of the remaining line, then that line's last matches, and finally its end.
-    mutating func truncateToFrame() {
-        while exceedsFrame {
-            if matchingLines > 1 {
-                _ = keepFirst(matchingLines / 2, after: 0)
-            } else if lines.count > 1 {
-                lines = [lines.first(where: \.isMatch) ?? lines[0]]
-            } else if lines[0].matches.count > 1 {
-                lines[0].matches.removeLast(lines[0].matches.count / 2)
-            } else {
-                let length = lines[0].bytes.count / 2
-                lines[0].bytes.removeSubrange(length...)
-                lines[0].matches.removeAll { $0.upperBound > length }
-            }
-            matches = lines.reduce(0) { $0 + ($1.isMatch ? $1.matches.count : 0) }
         }
     }
 }

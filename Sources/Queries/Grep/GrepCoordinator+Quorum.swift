@@ -96,9 +96,6 @@ extension GrepCoordinator {
             closeStream(confirmationID, &context)
             return true
         }
-        for index in confirmation.sourcesToFetch {
-            requestNextBatch(confirmationID, index, &context)
-        }
         return !results.isEmpty
     }
 }

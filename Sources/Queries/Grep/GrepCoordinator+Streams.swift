@@ -134,7 +134,7 @@ extension GrepCoordinator {
             streams[id]?.lastReply = context.now.instant
             context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
         }
-        for index in stream.sourcesToFetch { requestNextBatch(id, index, &context) }
+        requestBatches(id, &context)
     }
 
     private mutating func finalResponse(
@@ -199,7 +199,8 @@ extension GrepCoordinator {
         // A stream of changes closes its own grep. It would otherwise lose the missing partitions.
         if stream.pendingRequest == nil, stream.confirming == nil,
             RequestOrigin(session: stream.session) != .feed,
-            stream.lastUse + context.timeouts.idleStream <= context.now.instant
+            max(stream.lastUse, stream.lastReply) + context.timeouts.idleStream
+                <= context.now.instant
         {
             return closeStream(id, &context)
         }
@@ -211,6 +212,7 @@ extension GrepCoordinator {
         where source.isWaiting && source.deadline <= context.linkTime(of: source.owner) {
             fail(search: source.search, &context, replica)
         }
+        if context.budget.hasWaiters { checkMemory(of: id, &context) }
         hedge(id, &context, replica)
         scheduleTimer(id, &context)
     }
@@ -227,6 +229,7 @@ extension GrepCoordinator {
 
     package mutating func closeStream(_ id: UInt64, _ context: inout NodeContext) {
         guard let stream = streams.removeValue(forKey: id) else { return }
+        context.budget.release(MemoryHolder(.greps, session: stream.session, number: id))
         cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
         for source in stream.sources { streamIDBySearch[source.search] = nil }
         if let confirmation = stream.confirmationID { closeStream(confirmation, &context) }

@@ -18,12 +18,15 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     /// For a confirmation, the hits to confirm, in key order. The replica replies only for keys of
     /// which it has a newer version (rule G5).
     var unconfirmed: [GrepQuery.KeyVersion]?
+    /// The maximum size of the first batch; nil for no limit.
+    var allowance: Int?
 
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 256)
         partitions.write(to: &body)
         var flags: UInt8 = (after == nil ? 0 : 1) | (position == nil ? 0 : 2)
         if unconfirmed != nil { flags |= 16 }
+        if allowance != nil { flags |= 32 }
         body.write(flags | (allowsStale ? 4 : 0) | (query.scope == nil ? 0 : 8))
         body.write(uint16Prefixed: after?.bytes ?? [])
         if let position {
@@ -33,6 +36,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
         }
         query.scope?.write(to: &body)
         unconfirmed?.write(to: &body)
+        if let allowance { body.write(UInt64(allowance)) }
         body.write(raw: Request.grep(query).encoded())
         return body.bytes
     }
@@ -49,7 +53,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     package init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let partitions = PartitionSet(reading: &reader),
-            let flags = reader.readUInt8(), flags < 32, let key = reader.readUInt16Prefixed()
+            let flags = reader.readUInt8(), flags < 64, let key = reader.readUInt16Prefixed()
         else { return nil }
         var position: GrepPosition?
         if flags & 2 != 0 {
@@ -63,6 +67,8 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
         }
         let unconfirmed = flags & 16 == 0 ? nil : [GrepQuery.KeyVersion](reading: &reader)
         guard flags & 16 == 0 || unconfirmed != nil else { return nil }
+        let allowance = flags & 32 == 0 ? nil : reader.readCount()
+        guard flags & 32 == 0 || allowance != nil else { return nil }
         guard let rest = reader.read(count: reader.remaining),
             case .grep(let query)? = try? Array(rest).withUnsafeBytes({ try Request(decoding: $0) })
         else { return nil }
@@ -71,6 +77,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
             position: position, query: query)
         allowsStale = flags & 4 != 0
         self.unconfirmed = unconfirmed
+        self.allowance = allowance
         self.query.restriction = scope.map(GrepRestriction.init(onReplicas:))
     }
 }
@@ -146,6 +153,8 @@ package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     var isTruncated = false
     /// Whether a search in progress has used up its byte budget.
     var isBudgetExhausted = false
+    /// The size of the next hit if it did not fit into the allowance, or else 0.
+    var neededBytes = 0
 
     init(
         number: UInt64 = 0, _ state: SearchState, skipped: SkippedPartitions = SkippedPartitions(),
@@ -160,11 +169,13 @@ package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
 
     package func encoded() -> [UInt8] {
         var body = ByteWriter(capacity: 512 + 32 * hits.count + hits.bytes.count)
-        let flags = (isTruncated ? Self.truncatedFlag : 0) | Self.hitListFlag
+        var flags = (isTruncated ? Self.truncatedFlag : 0) | Self.hitListFlag
+        if neededBytes > 0 { flags |= Self.neededFlag }
         body.write(state.rawValue | flags | (isBudgetExhausted ? Self.budgetFlag : 0))
         body.write(number)
         skipped.write(to: &body)
         for number in work.fields { body.write(number) }
+        if neededBytes > 0 { body.write(UInt64(neededBytes)) }
         hits.write(to: &body)
         return body.bytes
     }
@@ -180,6 +191,11 @@ package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
         self.init(number: number, state, skipped: skipped, work: work)
         isTruncated = flags & Self.truncatedFlag != 0
         isBudgetExhausted = flags & Self.budgetFlag != 0
+        if flags & Self.neededFlag != 0 {
+            guard let bytes = reader.readCount(), (1...FrameHeader.maxFrameSize).contains(bytes)
+            else { return nil }
+            neededBytes = bytes
+        }
         let rest = UnsafeRawBufferPointer(rebasing: body.suffix(reader.remaining))
         guard flags & Self.hitListFlag != 0, let list = HitList(decoding: rest) else { return nil }
         hits = list
@@ -189,7 +205,8 @@ package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     /// Says that the hits are encoded as a `HitList`, which is the only encoding.
     private static let hitListFlag: UInt8 = 0x40
     private static let budgetFlag: UInt8 = 0x20
-    private static let allFlags = truncatedFlag | hitListFlag | budgetFlag
+    private static let neededFlag: UInt8 = 0x10
+    private static let allFlags = truncatedFlag | hitListFlag | budgetFlag | neededFlag
 }
 
 extension SearchStats {
@@ -208,18 +225,22 @@ package struct GrepNextMessage: DecodablePeerMessage {
     package static let kind = PeerMessageKind.grepNext
 
     package var batch: UInt64
+    /// The maximum size of the following batches; nil for no limit.
+    var allowance: Int?
 
-    init(batch: UInt64) { self.batch = batch }
+    init(batch: UInt64, allowance: Int? = nil) { (self.batch, self.allowance) = (batch, allowance) }
 
     package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 8)
+        var body = ByteWriter(capacity: 16)
         body.write(batch)
+        if let allowance { body.write(UInt64(allowance)) }
         return body.bytes
     }
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count >= 8 else { return nil }
         batch = body.word(at: 0)
+        if body.count >= 16 { allowance = Int(clamping: body.word(at: 8)) }
     }
 }
 

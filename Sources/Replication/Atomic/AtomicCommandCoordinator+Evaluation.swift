@@ -104,7 +104,8 @@ extension AtomicCommandCoordinator {
         replies: inout [CommandReply], _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Bool {
         var commandContext = AtomicCommand.Context(
-            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version
+            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version,
+            maxReplySize: context.limits.maxReplySize
         ).on(key)
         let before = value
         var missingChunks = StoredValue.MissingChunkCollector(value)
@@ -116,12 +117,14 @@ extension AtomicCommandCoordinator {
         let mayCancelOut = batch.count > 1 && batch.contains(where: \.isForwarded)
         let prepared = mayCancelOut ? value : nil
         var hasChanged = false
+        let end = batch.count > 1 ? context.slice.clock() + TimeSlice.length : Int64.max
         for queued in batch {
             // Comparing with `prepared` first is cheap while both have the same representation.
             if mayCancelOut, !hasChanged { hasChanged = value != prepared && value != before }
             // The remaining commands run in a later round, after these replies have been sent.
             replySize += replies.last?.footprint ?? 0
             guard replySize < context.limits.maxUnencodedReplyBytes else { break }
+            if !replies.isEmpty, context.slice.clock() >= end { break }
             let command = queued.command
             if let read = CollectionPageRequest(command) {
                 // This collection read is concurrent with the other commands of the batch, so it

@@ -22,6 +22,11 @@ extension AtomicCommandCoordinator {
             context.metrics.overloaded += 1
             return sendReply(queued.requester, .failure(Self.tooManyCommands), &context, &replica)
         }
+        guard !replica.lacksSpace(for: queued.command, on: key, context) else {
+            context.metrics.overloaded += 1
+            let failure = context.outOfSpace
+            return sendReply(queued.requester, .failure(failure), &context, &replica)
+        }
         count += 1
         queues.append(queued, on: key, replica.store)
         guard let span = context.currentSpan, let queue = queues[key] else { return }
@@ -73,7 +78,16 @@ extension AtomicCommandCoordinator {
     package mutating func startRound(
         of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> QuorumReadRequest? {
+        queue.isReady = false
         guard queue.round == nil, !queue.isBackingOff else { return nil }
+        if context.slice.isOver {
+            for queued in queue.waiting.prefix(CommandQueue.maxBatchSize)
+            where replica.mayBeSlow(queued.command, on: queue.key) {
+                queue.isReady = true
+                context.postpone(.roundDue(queue))
+                return nil
+            }
+        }
         let size = queue.nextBatchSize(isShortOfSpace: replica.store.isShortOfSpace)
         let round = queue.beginRound(of: size)
         dropStaleCommands(of: round, in: queue.hash.partition, &context, &replica)

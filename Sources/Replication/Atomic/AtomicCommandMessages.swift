@@ -39,9 +39,14 @@ package struct ForwardCommandReplyMessage: DecodablePeerMessage {
 
     /// Encodes the response, or a `tooLarge` failure if the response does not fit in a frame.
     package func encoded() -> [UInt8] {
-        let body = response.encoded()
-        guard body.count > FrameHeader.maxFrameSize - FrameHeader.size else { return body }
-        let text = "reply is \(body.count) bytes, which exceeds the frame size limit"
+        let limit = FrameHeader.maxFrameSize - FrameHeader.size
+        var size = response.valueBytes
+        if size <= limit {
+            let body = response.encoded()
+            guard body.count > limit else { return body }
+            size = body.count
+        }
+        let text = "reply is \(size) bytes, which exceeds the frame size limit"
         return Response.failure(Failure(.tooLarge, cause: text, outcome: .unknown)).encoded()
     }
 

@@ -56,9 +56,7 @@ package struct CommandQueues {
     package func queue(
         _ position: Int, of batch: ReplicaPrefetchBatch, _ store: borrowing RecordStore
     ) -> CommandQueue {
-        let queue = slots[Int(batch.item(position, in: store).id)]
-        queue.isReady = false
-        return queue
+        slots[Int(batch.item(position, in: store).id)]
     }
 
     package mutating func recycle(_ batch: consuming ReplicaPrefetchBatch) { spareBatch = batch }

@@ -10,11 +10,17 @@ package struct ClientReplies: ~Copyable {
     /// Serialises a connection's requests on the same key; each reply releases the next request.
     package var order = PerKeySequencer()
     package var holds = ChunkedReadHolds()
-    package var budget = ReplyBudget()
+    /// The connections whose writes may wait for memory beyond the timeout, because a client can
+    /// give up only by closing its connection.
+    package var sessionsWithoutDeadlines: Set<UInt64> = []
+    var budget: MemoryBudget
+    package var sizes = ReplySizes()
     package var components = ComponentReplies()
     /// Total bytes of the values in pending reply effects. Out of date, and ignored, once the
     /// runtime has taken the effects.
     private var valueBytes = 0
+
+    init(budget: MemoryBudget) { self.budget = budget }
 
     /// Bytes of replies that the runtime has not yet taken. Front ends stop starting reads when
     /// this exceeds a limit (rule W6).
@@ -30,7 +36,7 @@ package struct ClientReplies: ~Copyable {
         id.keyOrderTicket = 0
         if effects.isEmpty { valueBytes = 0 }
         let size = response.footprint
-        budget.release(id, replySize: size)
+        endReservation(of: id, replySize: size)
         guard id.origin == .client else { return components.add(response, to: id) }
         valueBytes += size ?? 0
         effects.append(.reply(response, id))
@@ -41,15 +47,23 @@ package struct ClientReplies: ~Copyable {
     {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: wrote) }
         if id.origin == .ingest { return components.add(nil, to: id) }
-        budget.release(id, replySize: 0)
+        endReservation(of: id, replySize: 0)
         fastPath.append(kind, to: id)
     }
 
     /// Adds the fast-path reply to a read that found a value.
     mutating func add(_ record: RecordView, to id: RequestID) {
         if id.keyOrderTicket != 0 { order.complete(id.keyOrderTicket, wrote: .zero) }
-        budget.release(id, replySize: record.valueLength)
+        endReservation(of: id, replySize: record.valueLength)
         fastPath.append(record, to: id)
+    }
+
+    /// Releases the memory that is reserved for the reply to a request, if any.
+    @inline(__always)
+    package mutating func endReservation(of id: RequestID, replySize: Int?) {
+        guard sizes.expectsReplies else { return }
+        sizes.record(replySize, for: MemoryHolder(.reads, id))
+        budget.release(MemoryHolder(.reads, id))
     }
 }
 

@@ -25,6 +25,8 @@ package enum ComponentEvent {
     /// A FLUSHALL is now recorded in the checkpoint on disk, so a restart cannot restore the
     /// flushed keys.
     case flushPersisted(UInt64, for: NodeID)
+    /// The stream of changes with this ID has got the memory for which it was waiting.
+    case feedMemoryGranted(UInt64)
     /// The metadata that this node gossips about itself needs updating.
     case metadataChanged
 
@@ -40,6 +42,8 @@ package enum ComponentEvent {
     indirect case message(any DecodablePeerMessage, MessageEnvelope)
     /// A message for this grep search could not be sent to the replica.
     case searchSendFailed(UInt64)
+    /// The grep stream has been granted the memory for which it waited.
+    case grepMemoryGranted(UInt64)
 
     // Events about individual keys.
     /// Requests a quorum read.
@@ -58,6 +62,10 @@ package enum ComponentEvent {
     case localCopyConfirmed(CommandQueue)
     /// A quorum has accepted the write of the queue's round on the fast path.
     case roundAccepted(CommandQueue)
+    /// A round that has waited for a `TimeSlice` may start.
+    case roundDue(CommandQueue)
+    /// A blocked command that has waited for a `TimeSlice` may look for data again.
+    case probeDue(UInt64)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
     /// A transaction cannot read the key until its value has been written under a new ballot.
@@ -71,6 +79,8 @@ package enum ComponentEvent {
     indirect case trackedTransactionFinished(TrackedTransaction)
     /// A transaction or script published a Pub/Sub message.
     case publish([UInt8], to: [UInt8])
+    /// The Pub/Sub messages that have waited for a `TimeSlice` may be delivered.
+    case publicationsDue
     /// A transaction requests the subscriber counts of all nodes.
     indirect case pollSubscribers(SubscribersQuery, transaction: UInt64)
     /// The subscriber counts that a transaction requested, by channel or pattern.

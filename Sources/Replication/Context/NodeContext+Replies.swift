@@ -37,6 +37,11 @@ extension NodeContext {
                 + " (max-value-size); nothing was written")
     }
 
+    var outOfSpace: Failure {
+        let cause = "node \(name(of: id)) reached its memory or disk limit (--max-memory)"
+        return Failure(.overloaded, cause: cause, outcome: .notApplied)
+    }
+
     func tooManyPending(_ owners: [NodeID], _ level: Consistency) -> QuorumFailure {
         QuorumFailure(
             code: .overloaded, level: level, reached: 0,

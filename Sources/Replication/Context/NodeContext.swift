@@ -22,6 +22,7 @@ package struct NodeContext: ~Copyable {
     /// The wall time that the members agree on.
     package var time: ClusterTime
     package var timers: Timers
+    package var slice = TimeSlice()
     /// Caches `operationDeadline`, because adding a `Duration` is expensive relative to the rest of
     /// a request.
     private var cachedDeadline = (of: Instant.distantFuture, end: Instant.distantFuture)
@@ -58,7 +59,7 @@ package struct NodeContext: ~Copyable {
     // Output.
     /// Effects waiting for the runtime to perform them.
     package var effects: [NodeEffect] = []
-    package var replies = ClientReplies()
+    package var replies: ClientReplies
     /// Notifications between components, until `Node.dispatchEvents` delivers them.
     package var events: [ComponentEvent] = []
     package var metrics = NodeMetrics()
@@ -95,6 +96,10 @@ package struct NodeContext: ~Copyable {
         time = ClusterTime(at: now)
         timers = Timers(now: now.instant)
         lastID = firstID
+        replies = ClientReplies(
+            budget: MemoryBudget(
+                limit: configuration.limits.clientMemory,
+                largeSize: configuration.limits.largeReservationSize))
         scriptEngine = configuration.scriptEngine?.makeEngine()
         clusterMaxValueSize = configuration.limits.maxValueSize
         retryNanoseconds = configuration.timeouts.retry.wholeNanoseconds

@@ -84,7 +84,7 @@ package enum NodeEffect {
     case dial(NodeID)
     indirect case search(SearchTask)
     /// Requests the next batch of a search (`searchNext`) or cancels the search (`searchCancel`).
-    case searchNext(UInt64)
+    case searchNext(UInt64, allowance: Int?)
     case searchCancel(UInt64)
     /// Passes a command to the matcher of followed greps, off the node's thread.
     indirect case match(ChangeMatchCommand)
@@ -102,6 +102,8 @@ package enum NodeEffect {
     indirect case chaos(ChaosRequest, RequestID)
     /// Hashes passwords, off the node's thread.
     indirect case credentials(CredentialTask)
+    /// Lets a connection continue that has waited for the `MemoryBudget`.
+    case resume(UInt64)
     /// Decodes a value for a read, off the node's thread, and replies with the result.
     indirect case decode(@Sendable () -> Response, RequestID)
     /// Has every client connection revalidate its caller, because users or tokens have changed.

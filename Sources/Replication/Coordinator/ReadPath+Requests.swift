@@ -29,8 +29,10 @@ extension ReadPath {
     ) -> Int {
         if !replica.store.hasLargeRecords, context.isOwner(of: hash.partition) { return 0 }
         if let record = replica.store.find(key, hash) { return record.valueLength }
-        return context.isOwner(of: hash.partition)
-            ? 0 : max(valueSizeEstimate, Self.minRemoteValueEstimate)
+        guard !context.isOwner(of: hash.partition) else { return 0 }
+        // The minimum is only a precaution, and must not make the read wait.
+        return max(
+            valueSizeEstimate, min(Self.minRemoteValueEstimate, context.budget.minLargeSize - 1))
     }
 
     /// Minimum size in bytes assumed for a value on another node. It keeps a client's concurrent

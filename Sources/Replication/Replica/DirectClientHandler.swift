@@ -12,6 +12,8 @@ package struct DirectClientHandler {
         /// This many requests of the frame have been served. The rest wait until the client has
         /// read its replies.
         case paused(after: Int)
+        /// This many requests have been served, and the next waits for the `MemoryBudget`.
+        case waiting(after: Int)
         /// The frame is malformed, is not a replica read or write, or reads an internal key.
         /// Nothing was written.
         case invalid
@@ -22,16 +24,14 @@ package struct DirectClientHandler {
 
     package init() {}
 
-    /// Processing of a frame pauses after this many bytes of replies (rule W6).
-    private static let maxReplyBytes = 1 << 20
-
     /// Executes the requests of a frame synchronously and appends the replies to `output`.
     ///
     /// - Parameter completed: how many of the frame's requests an earlier call served before it
     ///   paused.
     package func handle(
         _ header: FrameHeader, _ body: UnsafeRawBufferPointer, after completed: Int,
-        output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
+        for holder: MemoryHolder, output: inout IOBuffer, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> Progress {
         context.observe(header.clock)
         defer {
@@ -55,6 +55,9 @@ package struct DirectClientHandler {
         case .read:
             guard let (wantsValue, key) = ReadMessage.decode(body), !InternalKey.contains(key)
             else { return .invalid }
+            if wantsValue, !reserveValue(of: key, for: holder, &context, replica) {
+                return .waiting(after: 0)
+            }
             read(
                 key, header.requestID, epoch: header.epoch, wantsValue: wantsValue, &output,
                 &context, &replica)
@@ -62,11 +65,13 @@ package struct DirectClientHandler {
         case .writeBatch: return handleWriteBatch(body, epoch: header.epoch, &context, &replica)
         case .versionBatch:
             return handleReadBatch(
-                body, epoch: header.epoch, wantingValues: false, after: completed, &output,
+                body, epoch: header.epoch, wantingValues: false, after: completed, for: holder,
+                &output,
                 &context, &replica)
         case .readBatch:
             return handleReadBatch(
-                body, epoch: header.epoch, wantingValues: true, after: completed, &output, &context,
+                body, epoch: header.epoch, wantingValues: true, after: completed, for: holder,
+                &output, &context,
                 &replica)
         default: return .invalid
         }
@@ -107,6 +112,7 @@ package struct DirectClientHandler {
 
     private func handleReadBatch(
         _ body: UnsafeRawBufferPointer, epoch: UInt64, wantingValues: Bool, after completed: Int,
+        for holder: MemoryHolder,
         _ output: inout IOBuffer, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> Progress {
         var batch = replica.spareBatch.take()
@@ -116,11 +122,16 @@ package struct DirectClientHandler {
                 keys: body, wantingValues: wantingValues, maxItems: ClientRequestBatcher.maxItems,
                 for: replica.store)
         else { return .invalid }
-        let (timestamp, limit) = (context.clockForClients, output.count + Self.maxReplyBytes)
+        let (timestamp, limit) = (context.clockForClients, output.count + output.highWaterMark)
         for index in batch.indices.dropFirst(completed) {
             guard output.count + outbox.count < limit else { return .paused(after: index) }
             let (id, hash, key) = batch.item(index, in: replica.store)
             guard !InternalKey.contains(key) else { return .invalid }
+            if wantingValues, replica.store.hasLargeRecords,
+                !reserveValue(of: key, for: holder, &context, replica)
+            {
+                return .waiting(after: index)
+            }
             let state =
                 context.admitsClient(epoch: epoch, for: hash.partition)
                 ? replica.appendBatchedReply(
@@ -133,6 +144,18 @@ package struct DirectClientHandler {
             }
         }
         return .done
+    }
+
+    /// Returns whether the value of a key may be sent now. If not, the connection is resumed later.
+    private func reserveValue(
+        of key: UnsafeRawBufferPointer, for holder: MemoryHolder, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
+    ) -> Bool {
+        guard context.budget.isShort else { return true }
+        let hash = replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
+        let size = replica.store.find(key, hash)?.valueLength ?? 0
+        return context.mayReply(with: size, to: holder.session)
+            || context.reserve(size, for: holder, then: .effect(.resume(holder.session)))
     }
 
     /// Serves one read and replies in a separate frame.

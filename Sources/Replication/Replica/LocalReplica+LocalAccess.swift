@@ -125,9 +125,7 @@ extension LocalReplica {
             return nil
         case .overloaded?:
             context.metrics.overloaded += 1
-            let name = context.name(of: context.id)
-            let cause = "node \(name) reached its memory or disk limit (--max-memory)"
-            return Failure(.overloaded, cause: cause, outcome: .notApplied)
+            return context.outOfSpace
         case nil, .superseded?, .evicted?, .identical?, .conflictingValue?:
             let cause = "conflict with a concurrent write to one of the transaction's keys"
             return Failure(.conflict, cause: cause, outcome: .notApplied)

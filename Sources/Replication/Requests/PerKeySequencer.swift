@@ -102,6 +102,18 @@ package struct PerKeySequencer {
         }
     }
 
+    /// Restarts the timeouts of the requests that wait behind a slow command. Those that are half
+    /// over keep running, because the queue is not advancing.
+    mutating func restartTimeouts(in queueID: UInt64, _ timeout: Duration, at now: Instant) {
+        guard let index = queues.index(forKey: queueID) else { return }
+        let running = (now + timeout / 2)..<(now + timeout)
+        for position in queues.values[index].waiting.indices {
+            let waiting = queues.values[index].waiting[position]
+            guard !waiting.hasClientDeadline, running.contains(waiting.deadline) else { continue }
+            queues.values[index].waiting[position].deadline = running.upperBound
+        }
+    }
+
     /// Whether any request may be waiting for an earlier one.
     package var hasWaiting: Bool { !queues.isEmpty }
 

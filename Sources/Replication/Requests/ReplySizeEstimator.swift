@@ -2,11 +2,14 @@ package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// The component that estimates the sizes of replies for the `ReplyBudget`.
+/// The component that estimates the sizes of replies for the `MemoryBudget`.
 package struct ReplySizeEstimator {
     /// Keys that this node does not own and has recently found to hold a large collection stored in
     /// chunks.
     private var remoteChunkedKeys: Set<KeyHash> = []
+
+    /// The most bytes that the commands of one batch may copy or search.
+    private static let maxBatchWork = 32 << 20
 
     package init() {}
 
@@ -39,16 +42,27 @@ package struct ReplySizeEstimator {
 
     /// Dequeues the pipelined commands that can run as one batch with `command`. On a full node,
     /// removals are not batched with commands that would have the whole batch rejected. A command
-    /// that may have a large reply waits for its own turn in the `ReplyBudget`.
+    /// that may have a large reply waits for its own turn in the `MemoryBudget`.
     package func takeCommands(
         toBatchWith command: AtomicCommand, _ key: Key, _ id: RequestID,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) -> [(operation: AtomicCommand, id: RequestID)] {
         let growth = replica.store.isShortOfSpace ? command.growth : nil
         var (count, replySize) = (0, 0)
+        var work = replica.workSize(of: command, on: key)
+        let isLarge = work >= MemoryBudget.largeSize
+        if work > TimeSlice.quickSize {
+            let (timeout, now) = (context.timeouts.operation, context.now.instant)
+            context.replies.order.restartTimeouts(in: id.keyOrderTicket, timeout, at: now)
+        }
+        if isLarge, replica.lacksSpace(for: command, on: key, context) { return [] }
         for next in context.replies.order.batchableCommands(id.keyOrderTicket) {
+            // Only the first command has reserved memory for a large value.
+            let size = replica.workSize(of: next, on: key)
+            work += size
+            guard work <= Self.maxBatchWork, isLarge || size < MemoryBudget.largeSize else { break }
             replySize += expectedReplySize(of: next, on: key, &context, &replica)
-            guard replySize < ReplyBudget.minReplySize, growth == nil || next.growth == growth
+            guard replySize < context.budget.minLargeSize, growth == nil || next.growth == growth
             else {
                 break
             }
@@ -62,15 +76,15 @@ package struct ReplySizeEstimator {
         of command: AtomicCommand, on key: Key, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) -> Int {
-        var estimate = ReplyBudget.Estimate()
+        var estimate = ReplyEstimate()
         add(command, on: key, to: &estimate, &context, &replica)
         return estimate.bytes
     }
 
     package func estimate(
         _ transaction: Transaction, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) -> ReplyBudget.Estimate {
-        var estimate = ReplyBudget.Estimate()
+    ) -> ReplyEstimate {
+        var estimate = ReplyEstimate()
         for arguments in transaction.nonBlockingCommands {
             let name = String(decoding: arguments.first ?? [], as: UTF8.self).lowercased()
             let command = AtomicCommand([Array(name.utf8)] + arguments.dropFirst(2))
@@ -84,20 +98,21 @@ package struct ReplySizeEstimator {
 
     /// Adds the reply to a command to an estimate.
     package func add(
-        _ command: AtomicCommand, on key: Key, to estimate: inout ReplyBudget.Estimate,
+        _ command: AtomicCommand, on key: Key, to estimate: inout ReplyEstimate,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard
             replica.store.hasLargeRecords || replica.store.chunks > 0 || !remoteChunkedKeys.isEmpty,
-            !command.isWriteCommand
+            // Of the writes, only removals and GETSET return what is stored.
+            !command.isWriteCommand || command.growth == .never || command.name == "getset"
         else { return }
         for command in command.batchedCommands ?? [command] {
             guard let extent = ReadExtent(of: command) else { continue }
             let size = valueSize(of: key, &context, &replica)
             var bytes = size.map(extent.replySize) ?? context.limits.maxUnencodedReplyBytes
-            if size == nil || extent == .unknown, bytes >= ReplyBudget.minReplySize {
-                let read = ReplyBudget.Read(key: key, command: command.name)
-                bytes = context.replies.budget.replySizes[read] ?? bytes
+            if size == nil || extent == .unknown, bytes >= context.budget.minLargeSize {
+                let read = ReplySizes.Read(key: key, command: command.name)
+                bytes = context.replies.sizes.ofReads[read] ?? bytes
                 estimate.guessed.append(read)
             }
             estimate.bytes += bytes
@@ -108,7 +123,7 @@ package struct ReplySizeEstimator {
     private func valueSize(of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica)
         -> ValueSize?
     {
-        if let size = context.replies.budget.valueSizes[key] { return size }
+        if let size = context.replies.sizes.ofValues[key] { return size }
         let partition = Partition(of: key)
         let (hash, isChunked, length) = key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: partition)
@@ -119,7 +134,7 @@ package struct ReplySizeEstimator {
             return remoteChunkedKeys.contains(hash) ? nil : ValueSize(bytes: length)
         }
         let size = ValueSize(of: root)
-        context.replies.budget.valueSizes[key] = size
+        context.replies.sizes.ofValues[key] = size
         return size
     }
 }

@@ -106,6 +106,9 @@ public struct NodeConfiguration: Sendable {
     /// The engine that runs scripts. If nil (the default), scripts are rejected.
     /// `GrepvineScripting` provides `.lua`, which `grepvine serve` uses.
     public var scriptEngine: NodeScriptEngine?
+    /// Returns the CPU time of the node's thread in nanoseconds. The server sets it; without it,
+    /// the time of a script is derived from its steps.
+    package var cpuClock: (@Sendable () -> Int64)?
     /// The files that the HTTP port serves below `/ui/`, by name. Empty in an embedded node.
     package var webConsoleFiles: [String: [UInt8]] = [:]
     /// A deliberate bug, used to verify that the simulator's checks detect it.
@@ -159,6 +162,8 @@ public struct NodeConfiguration: Sendable {
         /// Replies are sent before the records that they depend on are written to disk (violates
         /// D1).
         case repliesBeforePersist
+        /// A closed connection keeps its part of the `MemoryBudget` (violates W6).
+        case unreleasedClientMemory
         /// A single node writes the keys of a transaction one by one (violates design decision
         /// 0061).
         case unbatchedTransactions
@@ -270,9 +275,11 @@ public struct NodeLimits: Sendable {
     public var maxPendingBytes = 256 << 20
     /// Maximum bytes queued for one peer; further messages are dropped. Default: 64 MiB.
     public var maxPeerOutputBytes = 64 << 20
-    /// Maximum bytes of unread replies for one client, above which it is disconnected. Default: 64
-    /// MiB.
-    public var maxClientOutputBytes = 64 << 20
+    /// Maximum memory in bytes for the requests, replies, greps, feeds and messages of all clients.
+    /// Default: nil, for a quarter of `maxMemory` and at least 64 MiB.
+    public var maxClientMemory: Int?
+    /// The size in bytes from which a reservation may always wait. The simulator lowers it.
+    package var largeReservationSize = MemoryBudget.largeSize
     /// Maximum memory in bytes for each of the two tables of keys that clients cache. A full table
     /// invalidates its oldest keys. Default: 64 MiB.
     public var maxTrackingMemory = 64 << 20
@@ -324,6 +331,9 @@ public struct NodeTimeouts: Sendable {
     /// The time for which the journal of changed keys stays active after its last reader, so that
     /// the reader can resume from its cursor. From 1 second to 30 days. Default: 1 hour.
     public var journalRetention = Duration.seconds(3600)
+    /// The CPU time after which a script or a MULTI block fails with nothing written. From 10 ms to
+    /// 60 seconds. Default: 500 ms.
+    public var script = Duration.milliseconds(500)
 
     /// Creates the default timeouts.
     public init() {}

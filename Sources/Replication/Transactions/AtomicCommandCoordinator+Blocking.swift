@@ -16,6 +16,9 @@ extension AtomicCommandCoordinator {
         }
         transactions[id]?.isProbing = true
         transactions[id]?.conflicts = 0
+        transactions[id]?.discoveryTime = .zero
+        context.budget.release(run.holder)
+        run.hold(0, &context)
         transactionQueue.remove(id)
         let remaining =
             run.deadline == .distantFuture ? .seconds(1) : run.deadline - context.now.instant

@@ -232,7 +232,7 @@ extension AtomicCommandCoordinator {
             return writeStep(.writing, of: id, &context)
         case _ where !run.unwritten.isEmpty: return writeStep(run.stage, of: id, &context)
         case .storingChunks: return commit(id, &context, &replica)
-        case .reading, .reserving, .writing: break
+        case .reading, .reserving, .writing, .releasing: break
         }
         if run.isCommitted, let commit = run.commit { deleteCommitRecords([commit.key], &context) }
         conclude(id, nil, &context, &replica)

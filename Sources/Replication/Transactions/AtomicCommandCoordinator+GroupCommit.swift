@@ -18,8 +18,8 @@ extension AtomicCommandCoordinator {
     /// a pause for the node's other work.
     private static let maxGroupWeight = 256
     private static let maxGroupBytes = RunningTransaction.maxStepBytes / 2
-    /// No further follower executes once the group's scripts have run this many instructions.
-    private static let maxGroupInstructions = 1_000_000
+    /// No further follower executes once the group's scripts have run for this long.
+    private static let maxGroupTime = Duration.milliseconds(25)
 
     /// Chooses the followers for a transaction's next attempt. Returns the keys of the whole group.
     mutating func formGroup(
@@ -56,24 +56,27 @@ extension AtomicCommandCoordinator {
     ) {
         let candidates = run.followers
         run.followers = []
-        var (instructions, replySize) = (leader.result.scriptInstructions, leader.reply.footprint)
+        var (time, replySize) = (leader.result.meter.time, leader.reply.footprint)
         var valueBytes = leader.size(of: run.keys)
+        var memory = leader.result.meter.bytes
+        defer { run.hold(run.bytesKept + memory, &context) }
         for (index, follower) in candidates.enumerated() {
-            guard instructions < Self.maxGroupInstructions, valueBytes < Self.maxGroupBytes,
+            guard time < Self.maxGroupTime, valueBytes < Self.maxGroupBytes,
                 replySize < context.limits.maxUnencodedReplyBytes
             else { return }
             // The follower's client may have disconnected.
             guard let next = transactions[follower.id] else { continue }
             var values = [Key: StoredValue?](minimumCapacity: next.keys.count)
             for key in next.keys { values[key] = changes[key] ?? run.values[key] }
-            let execution = execute(next.transaction, on: values, &context, &replica)
+            let execution = execute(next, on: values, &context, &replica)
             guard execution.isFinal else { return excludeFromGroups(candidates[index...]) }
             // A key stays in `changes` even if its value is restored, so that WATCH notices.
             changes.merge(execution.changes(from: values, run.versions)) { $1 }
             run.followers.append(TransactionFollower(id: follower.id, reply: execution.reply))
+            memory += execution.result.meter.bytes
             run.bytesRead += execution.chunkBytes
             valueBytes += execution.size(of: next.keys)
-            instructions += execution.result.scriptInstructions
+            time += execution.result.meter.time
             replySize += execution.reply.footprint
         }
     }
@@ -100,6 +103,7 @@ extension AtomicCommandCoordinator {
     ) -> [UInt64] {
         for follower in followers {
             guard let run = transactions.removeValue(forKey: follower.id) else { continue }
+            context.budget.release(run.holder)
             context.metrics.atomicCommands += 1
             context.metrics.transactionsGrouped += 1
             if case .failure = response {

@@ -1,5 +1,6 @@
 package import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineStorage
 
 extension AtomicCommandCoordinator {
     /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
@@ -8,16 +9,21 @@ extension AtomicCommandCoordinator {
         _ transaction: Transaction, _ request: RequestID, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
+        // The reservation is counted again below, unless the transaction is refused.
+        if transaction.reservedBytes > 0 {
+            context.budget.release(MemoryHolder(.transactions, request))
+        }
         guard context.requireClusterTime(request) else { return }
         let duration = transaction.blockTimeout ?? context.timeouts.operation
         let id = context.nextID()
         let keys = transaction.keys
         transactions[id] = RunningTransaction(
             request: request, transaction: transaction, keys: keys,
-            weight: keys.count + transaction.size >> 10, isBlind: transaction.isBlind,
+            size: transaction.size, isBlind: transaction.isBlind,
             deadline: duration == .seconds(Int64.max)
                 ? .distantFuture : context.now.instant + duration,
             isProbing: transaction.blockTimeout != nil)
+        transactions[id]?.hold(0, &context)
         // A single node completes each transaction before it starts the next.
         if transaction.blockTimeout != nil || context.isSoleOwner {
             read(keys, for: id, &context, &replica)
@@ -48,7 +54,7 @@ extension AtomicCommandCoordinator {
         read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
     }
 
-    private mutating func read(
+    mutating func read(
         _ keys: [Key], for id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         guard var run = transactions[id] else { return }
@@ -58,6 +64,15 @@ extension AtomicCommandCoordinator {
                 "transaction accesses \(run.values.count + missing.count) keys, the limit"
                 + " is \(Transaction.maxKeys); nothing was written"
             return finishTransaction(id, .failure(Failure(.tooLarge, text)), &context, &replica)
+        }
+        if !run.isBlind, run.followers.isEmpty, missing.count > 4 || replica.store.hasLargeRecords {
+            var bytes = run.bytesRead
+            for key in missing { bytes += replica.valueLength(of: key, Partition(of: key)) }
+            let isTooLarge = bytes > context.limits.maxTransactionReads
+            guard !isTooLarge, bytes <= run.allowance(&context) else {
+                return stop(id, at: isTooLarge ? .reads : .allowance, &context, &replica)
+            }
+            run.hold(bytes, &context)
         }
         missing = run.loadLocalChunks(among: missing, &context, &replica)
         run.unread = missing[...]
@@ -69,6 +84,9 @@ extension AtomicCommandCoordinator {
     private mutating func continueReading(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
+        guard transactions[id]?.bytesKept ?? 0 <= context.limits.maxTransactionReads else {
+            return stop(id, at: .reads, &context, &replica)
+        }
         guard var run = transactions.removeValue(forKey: id) else { return }
         guard !run.unread.isEmpty, run.failure == nil else {
             transactions[id] = run
@@ -140,30 +158,36 @@ extension AtomicCommandCoordinator {
             transactions[id] = run
             return conclude(id, error, &context, &replica)
         }
-        let execution = execute(
-            run.transaction, on: values, receivers: run.receivers.byChannel, &context, &replica)
-        let assumed = execution.assumedKeys
+        let execution = execute(run, on: values, &context, &replica)
+        let (assumed, meter) = (execution.assumedKeys, execution.result.meter)
         if !execution.isFinal, !run.followers.isEmpty {
             dissolveGroup(ledBy: id)
             (run.followers, run.runsAlone) = ([], true)
         }
+        // A script may have looped only because this node has no copy of a key.
+        if let limit = meter.exceeded,
+            limit != .time || assumed.allSatisfy({ context.isOwner(of: Partition(of: $0)) })
+        {
+            return stop(id, at: limit, &context, &replica)
+        }
         if !assumed.isEmpty, execution.result.missingInput == nil {
-            return read(assumed, for: id, &context, &replica)
+            return rerun(id, with: assumed, after: meter.time, &context, &replica)
         }
         (run.reply, run.messages) = (execution.reply, execution.result.messages)
         run.bytesRead += execution.chunkBytes
+        run.hold(run.bytesKept + meter.bytes, &context)
         transactions[id]?.messages = run.messages
         switch execution.result.missingInput {
-        case .keys(let keys): return read(keys + assumed, for: id, &context, &replica)
+        case .keys(let keys):
+            return rerun(id, with: keys + assumed, after: meter.time, &context, &replica)
         case .listing(let selection):
-            let request = run.request
-            releaseIntents(id, &context, &replica)
-            transactions[id] = nil
-            transactionQueue.remove(id)
-            return context.effects.append(.listKeys(selection, request))
+            cancel(id, &context, &replica)
+            return context.effects.append(.listKeys(selection, run.request))
         case nil: if startCountingReceivers(for: id, &context) { return }
         }
-        var changed = execution.changes(from: run.values, run.versions)
+        let isUnmodified = execution.result.isUnmodified && run.chunks.unavailable.isEmpty
+        var changed: [Key: StoredValue?] =
+            isUnmodified ? [:] : execution.changes(from: run.values, run.versions)
         if !run.followers.isEmpty {
             executeFollowers(of: &run, after: execution, &changed, &context, &replica)
             transactions[id]?.followers = run.followers
@@ -172,6 +196,15 @@ extension AtomicCommandCoordinator {
             if run.transaction.blockTimeout != nil, run.reply == .null {
                 transactions[id]?.transaction.rewrite(execution.result.rewrittenCommand)
                 return block(id, &context, &replica)
+            }
+            // Followers, messages and tracking rely on finishing while the keys are locked.
+            if run.ballots.count > RunningTransaction.maxStepKeys, !context.isSoleOwner,
+                run.followers.isEmpty, run.messages.isEmpty, run.transaction.tracking == .none,
+                run.transaction.blockTimeout == nil, context.slice.isOver
+            {
+                run.stage = .releasing
+                transactions[id] = run
+                return context.schedule(.transactionRetry(id), after: .milliseconds(1))
             }
             return finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
         }
@@ -238,6 +271,32 @@ extension AtomicCommandCoordinator {
         transactions[id]?.commit = nil
     }
 
+    /// Releases the next intents of a transaction that writes nothing, and replies after the last.
+    private mutating func continueReleasing(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var run = transactions[id] else { return }
+        if run.unread.isEmpty { run.unread = ArraySlice(run.ballots.keys.sorted()) }
+        for key in run.unread.takeStep(size: { $0.bytes.count }) {
+            releasePromise(run.ballots[key], on: key, &context, &replica)
+        }
+        if run.unread.isEmpty {
+            transactions[id]?.ballots = [:]
+            return finishTransaction(id, .atomic(run.reply, .zero), &context, &replica)
+        }
+        transactions[id] = run
+        reportProgress(of: run, &context)
+        context.schedule(.transactionRetry(id), after: .milliseconds(1))
+    }
+
+    /// Removes a transaction that has written nothing, without a reply.
+    mutating func cancel(_ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica)
+    {
+        releaseIntents(id, &context, &replica)
+        if let run = transactions.removeValue(forKey: id) { context.budget.release(run.holder) }
+        transactionQueue.remove(id)
+    }
+
     /// Removes the transaction and replies to its client.
     ///
     /// - Parameter isResolved: False if writes of the transaction may still be applied. Its key
@@ -249,6 +308,7 @@ extension AtomicCommandCoordinator {
         if isResolved { releaseIntents(id, &context, &replica) }
         guard let run = transactions.removeValue(forKey: id) else { return }
         spaceReservations.release(run.space)
+        context.budget.release(run.holder)
         context.metrics.atomicCommands += 1
         var hasSucceeded = false
         if case .atomic = response {
@@ -287,6 +347,7 @@ extension AtomicCommandCoordinator {
             return finishTransaction(id, .failure(Failure(.conflict, text)), &context, &replica)
         }
         transactions[id]?.conflicts += 1
+        transactions[id]?.discoveryTime = .zero
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
         // conflict.
         let roundTrip = context.nearestRoundTrip
@@ -312,9 +373,12 @@ extension AtomicCommandCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         if run.stage == .reserving { return repeatSpaceQueries(of: id, &context, &replica) }
+        if run.stage == .releasing { return continueReleasing(id, &context, &replica) }
         guard run.pauseState != .none else { return }
+        if run.isProbing, context.slice.isOver { return context.postpone(.probeDue(id)) }
         transactions[id]?.pauseState = .none
-        read(formGroup(ledBy: id, context, replica), for: id, &context, &replica)
+        let keys = formGroup(ledBy: id, context, replica) + run.discoveredKeys
+        read(keys, for: id, &context, &replica)
     }
 
     /// Cancels the transactions of a disconnected client. Transactions that have started to write
@@ -326,9 +390,7 @@ extension AtomicCommandCoordinator {
             guard let run = transactions[id], run.request.session == session else { continue }
             transactions[id]?.deadline = context.now.instant
             guard run.canBeCancelled else { continue }
-            releaseIntents(id, &context, &replica)
-            transactions[id] = nil
-            transactionQueue.remove(id)
+            cancel(id, &context, &replica)
         }
     }
 }

@@ -18,14 +18,16 @@ package struct RunningTransaction {
         case committing
         /// The keys are being written, after the commit record if one is needed.
         case writing
+        /// The transaction writes nothing, and its many intents are being released in steps.
+        case releasing
     }
 
     package let request: RequestID
     var transaction: Transaction
     /// The transaction's declared keys, which are expensive to derive from its commands.
     let keys: [Key]
-    /// The number of declared keys plus the size of the arguments in KiB.
-    let weight: Int
+    /// The size of the arguments in bytes.
+    let size: Int
     /// Whether the transaction replaces its keys without looking at their values, as MSET does.
     let isBlind: Bool
     /// When the transaction stops retrying or blocking and replies to the client.
@@ -43,7 +45,7 @@ package struct RunningTransaction {
     var bytesRead = 0
     /// The most bytes that an earlier attempt has read.
     var earlierBytesRead = 0
-    /// The keys that later steps will read, and the records that they will write.
+    /// The keys that later steps will read or release, and the records that they will write.
     var unread: ArraySlice<Key> = []
     var unwritten: ArraySlice<Record> = []
     /// References to the parts of the commit record, if it has any.
@@ -82,6 +84,14 @@ package struct RunningTransaction {
     var pauseState = PauseState.none
     /// The keys on which a blocking command is waiting.
     var blockedKeys: Set<KeyHash> = []
+
+    /// The time of the runs that have asked for more keys.
+    var discoveryTime = Duration.zero
+    /// The keys that those runs have asked for, if the transaction has paused between them.
+    var discoveredKeys: [Key] = []
+
+    /// The number of declared keys plus the size of the arguments in KiB.
+    var weight: Int { keys.count + size >> 10 }
 
     enum PauseState { case none, paused, woken }
 

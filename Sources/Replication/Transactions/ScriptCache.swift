@@ -33,7 +33,8 @@ package struct ScriptCache {
         guard scripts[digest] == nil else { return digest }
         if bytes + script.count > Self.maxBytes { removeAll() }
         scripts[digest] = script
-        bytes += script.count
+        // The digest and the two entries take more memory than a short script.
+        bytes += script.count + 256
         return digest
     }
 

@@ -52,6 +52,10 @@ extension AtomicCommand {
     ) -> CommandReply {
         guard let engine = context.scriptEngine else { return .error(ScriptError.needsTransaction) }
         var transaction = TransactionContext([key: value], commandContext)
+        // Only a transaction may run for long, and can wait for memory.
+        transaction.meter = RunMeter(
+            time: context.timeouts.script / 10, clock: context.configuration.cpuClock,
+            allowance: MemoryBudget.largeSize + size)
         var chunkBytes = 0
         let reply = engine.run(
             arguments[1], keys: [key.bytes], arguments: arguments[2...], in: &transaction
@@ -61,9 +65,11 @@ extension AtomicCommand {
             return chunkBytes > CommandQueue.largeRoundSize
                 ? nil : replica.localChunks(keys, &context)
         }
+        _ = transaction.keep(reply)
         // A script that itself returns this error is rerun too, so it must not write here.
         let declined = CommandReply.error(ScriptError.needsTransaction)
-        guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined
+        guard transaction.missingInput == nil, transaction.messages.isEmpty, reply != declined,
+            transaction.meter.exceeded == nil
         else { return declined }
         value = transaction.values[key] ?? nil
         isDelete = transaction.deletedKeys.contains(key)

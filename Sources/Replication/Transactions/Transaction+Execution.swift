@@ -79,24 +79,28 @@ extension Transaction {
     ) -> CommandReply {
         switch body {
         case .command(let command):
-            return perform(command, in: &transactionContext, engine, guess)
+            let reply = perform(command, in: &transactionContext, engine, guess)
+            return transactionContext.keep(reply)
         case .commands(let commands):
             var replies: [CommandReply] = []
             while replies.count < commands.count {
                 let rest = commands[replies.count...]
                 let batch = Array(rest.prefix(while: TransactionContext.isSingleKeyCommand))
                 replies += transactionContext.perform(singleKeyCommands: batch)
-                guard let next = rest.dropFirst(batch.count).first else { break }
-                replies.append(perform(next, in: &transactionContext, engine, guess))
+                guard let next = rest.dropFirst(batch.count).first,
+                    transactionContext.meter.beginCommand()
+                else { break }
+                let reply = perform(next, in: &transactionContext, engine, guess)
+                replies.append(transactionContext.keep(reply))
                 transactionContext.deferMissingChunks()
             }
             transactionContext.requestDeferredChunks()
             return .array(replies)
         case .script(let text, let keys, let arguments):
-            return engine?.run(
+            let reply = engine?.run(
                 text, keys: keys, arguments: arguments[...], in: &transactionContext,
                 assuming: guess)
-                ?? .error(ScriptError.noEngine)
+            return transactionContext.keep(reply ?? .error(ScriptError.noEngine))
         }
     }
 

@@ -14,6 +14,7 @@ struct TransactionExecution {
     /// Whether the transaction needs neither more keys nor the subscriber counts of its messages.
     var isFinal: Bool {
         assumedKeys.isEmpty && result.missingInput == nil && result.messages.isEmpty
+            && result.meter.exceeded == nil
     }
 
     /// The approximate size in bytes of the values of `keys` afterwards, and of the chunks read.
@@ -37,23 +38,34 @@ struct TransactionExecution {
 
 extension AtomicCommandCoordinator {
     /// Executes a transaction on a working copy of `values`.
-    ///
-    /// - Parameter receivers: The subscriber counts that PUBLISH returns.
     mutating func execute(
-        _ transaction: Transaction, on values: [Key: StoredValue?], receivers: [[UInt8]: Int] = [:],
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ run: RunningTransaction, on values: [Key: StoredValue?], _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) -> TransactionExecution {
+        let (transaction, allowance) = (run.transaction, run.allowance(&context))
         var working = TransactionContext(
             values, listings: transaction.listings, database: transaction.database,
             isReadOnly: transaction.isReadOnly,
             AtomicCommand.Context(
                 now: context.now.wall, microseconds: microseconds(at: context.now.wall),
-                maxValueSize: context.clusterMaxValueSize))
+                maxValueSize: context.clusterMaxValueSize,
+                maxReplySize: context.limits.maxReplySize))
         working.permissions = transaction.permissions
-        working.receivers = receivers
+        working.receivers = run.receivers.byChannel
+        working.meter = RunMeter(
+            time: run.timeLimit(context), clock: context.configuration.cpuClock,
+            maxGrowth: run.maxGrowth(context), allowance: allowance)
+        working.maxInputCount *= max(1, Int(context.timeouts.script.wholeMilliseconds / 500))
+        working.maxInputCount = min(working.maxInputCount, context.limits.clientMemory / 128)
+        let maxReads = context.limits.maxTransactionReads
+        var bytesRead = run.bytesKept
         var (assumed, chunkBytes): ([Key], Int) = ([], 0)
         let engine = context.scriptEngine
         let reply = transaction.run(in: &working, engine: engine) { keys in
+            for key in keys {
+                bytesRead += key.bytes.count + replica.valueLength(of: key, Partition(of: key))
+            }
+            guard bytesRead <= min(maxReads, allowance) else { return nil }
             if let chunks = replica.localChunks(keys, &context) {
                 chunkBytes += chunks.reduce(0) { $0 + ($1?.bytes.count ?? 0) }
                 return chunks
@@ -61,6 +73,8 @@ extension AtomicCommandCoordinator {
             assumed += keys
             return keys.map { replica.localValue(of: $0, &context) }
         }
+        if bytesRead > maxReads { working.meter.exceed(.reads) }
+        if bytesRead > allowance { working.meter.exceed(.allowance) }
         return TransactionExecution(
             reply: reply, result: working, assumedKeys: assumed, chunkBytes: chunkBytes)
     }

@@ -66,6 +66,14 @@ final class ChangeMatchJob {
             return
         }
         for number in followers.indices where wants(number, position) {
+            let size = hits.bytes.count + PackedHit.overhead
+            let used =
+                outcomes[number].hits.bytes.count + outcomes[number].hits.count * PackedHit.overhead
+            guard used + size <= followers[number].capacity else {
+                outcomes[number].resumePosition = position
+                outcomes[number].deferredBytes = size
+                continue
+            }
             outcomes[number].hits.append(0, of: hits)
             outcomes[number].positions.append(position)
         }

@@ -30,6 +30,8 @@ package struct ChangeMatchOutcome: Sendable {
     /// The position of the first document that was left out because the outcome is full; nil if
     /// the outcome covers the whole task.
     package internal(set) var resumePosition: UInt64?
+    /// The size of that document's hit if it exceeded the follower's capacity; otherwise 0.
+    package internal(set) var deferredBytes = 0
     /// The reason that the query does not compile, in which case nothing was searched.
     package internal(set) var failure: String?
 

@@ -24,9 +24,11 @@ package struct ChangeMatchTask: Sendable {
         /// last hit can exceed the size.
         package let maxHits: Int
         package let maxBytes: Int
+        /// The total `PackedHit.size` that the hits never exceed.
+        let capacity: Int
 
-        package init(id: UInt64, start: UInt64, maxHits: Int, maxBytes: Int) {
-            (self.id, self.start) = (id, start)
+        package init(id: UInt64, start: UInt64, maxHits: Int, maxBytes: Int, capacity: Int = .max) {
+            (self.id, self.start, self.capacity) = (id, start, capacity)
             (self.maxHits, self.maxBytes) = (max(1, maxHits), max(1, maxBytes))
         }
     }

@@ -135,7 +135,9 @@ package final class ChangeMatcher {
             let isReusable =
                 !matcher.isStopped && scratch.bytes.capacity < 256 << 10 && job.task.bytes < 2 << 20
             matcher.shouldStop = nil
-            if isReusable { query.putBack(matcher) }
+            if isReusable, queries.reserveCache(matcher.cacheBytes, for: query) {
+                query.putBack(matcher)
+            }
         }
         job.workTime += used + (runtime.clock() - resumed)
     }

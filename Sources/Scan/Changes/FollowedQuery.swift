@@ -24,13 +24,15 @@ final class FollowedQuery {
     private let compiled: LineMatcher
     /// The matcher whose caches are warm; nil while a search uses it.
     private var idle: LineMatcher?
+    /// The bytes that the caches of the idle matcher may take.
+    var cacheAllowance = 32 << 10
 
     private static let maxQuickJob = Duration.microseconds(250)
 
     init(_ query: GrepQuery, in patterns: inout PatternSet) throws(PatternError) {
         self.query = query
         selector = DocumentSelector(query)
-        compiled = try LineMatcher(query)
+        compiled = try LineMatcher(query, maxHitBytes: ChangeMatchOutcome.maxHitBytes)
         member = try patterns.insert(query)
     }
 
@@ -61,7 +63,10 @@ final class FollowedQuery {
     /// Returns a matcher. A search that interrupts another one of the same query gets a copy.
     func takeMatcher() -> LineMatcher { idle.take() ?? compiled }
 
-    func putBack(_ matcher: consuming LineMatcher) { idle = matcher }
+    func putBack(_ matcher: consuming LineMatcher) {
+        idle = matcher
+        idle?.trimBuffers()
+    }
 
     /// Searches a document and appends its hit. The verdict is meaningless if the matcher was
     /// stopped.
@@ -104,10 +109,8 @@ final class FollowedQuery {
                 })
         }
         var search = CollectionSearch(reader, query, at: task.time)
-        let hit = search.run(&matcher, &locator, candidates: candidates)
+        let isHit = search.run(&matcher, &locator, candidates: candidates, into: &hits)
         guard locator.corruptSegment == nil else { return .unreadable }
-        guard let hit, !matcher.isStopped else { return .noHit }
-        hits.append(hit)
-        return .hit
+        return isHit ? .hit : .noHit
     }
 }

@@ -65,6 +65,15 @@ struct FollowedQuerySet {
             prefilter: invalid.isEmpty ? patterns.prefilter : nil, lastFollower: lastFollower)
     }
 
+    /// Returns whether a query may keep caches of this size. All queries share 32 MiB.
+    func reserveCache(_ bytes: Int, for query: FollowedQuery) -> Bool {
+        guard bytes > query.cacheAllowance else { return true }
+        let total = queries.values.reduce(0) { $0 + $1.cacheAllowance }
+        guard total - query.cacheAllowance + bytes <= 32 << 20 else { return false }
+        query.cacheAllowance = bytes
+        return true
+    }
+
     /// Adapts to the cost and the misses of a finished job.
     mutating func record(_ job: ChangeMatchJob) {
         job.query.record(workTime: job.workTime)

@@ -53,6 +53,7 @@ struct LazyDFA: Sendable {
         reset()
     }
 
+    var cacheBytes: Int { table.count * 4 + setBytes }
     var unknown: UInt32 { 0 }
     var matched: UInt32 { UInt32(stride) }
 
@@ -172,7 +173,7 @@ struct LazyDFA: Sendable {
             table[Int(state) + byteClass] = matched
             return matched
         }
-        if table.count * 4 + setBytes > Self.cacheLimit || isThrashing {
+        if cacheBytes > Self.cacheLimit || isThrashing {
             guard !isThrashing, work.flushes < Self.flushLimit else {
                 giveUp()
                 return nil

@@ -1,3 +1,5 @@
+import GrepvineDistCore
+
 /// Finds the byte ranges of the matches in a line, with leftmost-first semantics as in ripgrep. It
 /// runs only on lines that are returned.
 ///
@@ -28,24 +30,24 @@ struct MatchSpanFinder: Sendable {
         dfa = ReverseReachabilityDFA(automaton)
     }
 
-    /// Returns the match ranges in the line `start..<end`, relative to `start`. The result is
-    /// meaningless if the search was stopped.
-    mutating func spans(
-        in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int,
-        _ poller: inout CancellationPoller
-    ) -> [Range<Int>] {
-        guard unsafe readBackwards(bytes, from: start, to: end, &poller) else { return [] }
-        var spans: [Range<Int>] = []
+    var cacheBytes: Int { dfa.cacheBytes + 4 * stateIDs.capacity }
+
+    /// Adds the match ranges in the line `start..<end`, relative to `start`, to the empty `spans`.
+    /// The result is meaningless if the search was stopped.
+    mutating func find(
+        _ spans: inout PackedMatches, in bytes: UnsafeRawBufferPointer, from start: Int,
+        to end: Int, _ poller: inout CancellationPoller
+    ) {
+        guard unsafe readBackwards(bytes, from: start, to: end, &poller) else { return }
         var index = start
         while index <= end,
             let match = unsafe next(in: bytes, from: index, line: start..<end, &poller)
         {
             index = match.isEmpty ? match.upperBound + 1 : match.upperBound
             // Skip an empty match that directly follows another match.
-            if match.isEmpty, spans.last?.upperBound == match.lowerBound - start { continue }
+            if match.isEmpty, spans.count > 0, spans.end == match.lowerBound - start { continue }
             spans.append(match.lowerBound - start..<match.upperBound - start)
         }
-        return spans
     }
 
     /// Runs the reverse DFA over the line from its end, one bounded byte range (window) at a time.

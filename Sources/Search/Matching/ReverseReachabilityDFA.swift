@@ -77,7 +77,8 @@ struct ReverseReachabilityDFA: Sendable {
         matchStarts = [0]
     }
 
-    private var isFull: Bool { table.count * 4 + positions.count * 16 > Self.cacheLimit }
+    var cacheBytes: Int { table.count * 4 + positions.count * 16 }
+    private var isFull: Bool { cacheBytes > Self.cacheLimit }
 
     private mutating func id(of state: State) -> UInt32 {
         if let id = cache[state] { return id }

@@ -56,7 +56,7 @@ extension Server {
         guard stopDeadline == nil else { return pipe.close() }
         let connection = Connection(
             pipe, inputLimit: FrameHeader.maxFrameSize * 2,
-            outputLimit: configuration.node.limits.maxClientOutputBytes)
+            outputLimit: .max)
         var rpc = RPCSession(id: nextSessionID(), address: "in-process")
         rpc.origin.certificate = certificates?.identity(named: certificateName)
         rpc.answered.frontend = .inProcess

@@ -76,12 +76,16 @@ extension Server {
             markDirty(session)
         case .message(let message, let client):
             guard let session = sessions[client] else { return }
-            session.deliver(message)
-            markDirty(session)
+            session.deliver(message, node.context.budget.shared)
+            if session.isClosing { node.pubSub.sessionClosed(client) }
+            // Unlike payloads, names are copied for each receiver.
+            let nameBytes = message.channel.count + (message.pattern?.count ?? 0)
+            if nameBytes > 256 { countMemory(of: session) }
+            finishPush(to: session)
         case .invalidation(let message, let client):
             guard let session = sessions[client] else { return }
             session.deliver(message)
-            markDirty(session)
+            finishPush(to: session)
         case .monitorLine(let line, let client):
             guard let session = sessions[client] else { return }
             session.deliver(line: line)
@@ -96,7 +100,7 @@ extension Server {
         case .dial(let peer): dial(peer)
         case .search(let task):
             if !searchThread.open(task) { node.handle(.searched(.rejection(task.id)), at: now) }
-        case .searchNext(let id): _ = searchThread.next(id)
+        case .searchNext(let id, let allowance): _ = searchThread.next(id, allowance: allowance)
         case .searchCancel(let id): searchThread.cancel(id)
         case .match(let command): matchThread.submit(command)
         case .index(let task):
@@ -111,15 +115,28 @@ extension Server {
         case .diagnoseSeeds(let seeds): checkSeeds(seeds)
         case .chaos(let request, let id): reply(perform(request), id)
         case .credentials(let task): _ = credentialThread.post { task.run() }
-        case .decode(let task, let id):
-            if decodeThread.post({ (task(), id) }) { return }
-            reply(.failure(Failure(.overloaded, "too many values are waiting to be decoded")), id)
+        case .decode(let task, let id): _ = decodeThread.post { (task(), id) }
+        case .resume(let client):
+            guard let session = sessions[client] else { return }
+            session.resume(node.context.budget)
+            markDirty(session)
         case .accessChanged: revalidateSessions()
         case .halt(let reason): halt(reason)
         case .shutDown:
             hasLeft = true
             beginShutdown()
         }
+    }
+
+    /// Push messages reserve no memory, and one turn can copy too many to wait for the eviction.
+    private func finishPush(to session: ServerSession) {
+        markDirty(session)
+        guard node.context.budget.bytes / 2 > node.context.budget.limit,
+            node.context.budget.bytes(ofSession: session.id) > MemoryBudget.largeSize
+        else { return }
+        disconnectSlow(session, "output-limit")
+        session.connection.output.removeAll()
+        session.connection.output.trim()
     }
 
     private func reply(_ response: Response, _ id: RequestID) {

@@ -6,10 +6,47 @@ import GrepvineTransport
 
 /// Round-robin scheduling of sessions whose input cannot be processed in one loop iteration.
 extension Server {
+    /// Runs one event loop iteration: polls, handles I/O, fires timers and sends the resulting
+    /// output.
+    func runIteration() {
+        let serverDeadline = min(
+            min(nextPeriodicTasks, nextLinkDeadline),
+            min(nextDiskWork, stopDeadline ?? .distantFuture))
+        let due = min(min(node.nextWake, serverDeadline), faultFilter?.nextDue ?? .distantFuture)
+        let isResting = now.instant < restEnd
+        let timeout: Duration =
+            isResting && runnableSessions.isEmpty
+            ? .milliseconds(1) : hasWork ? .zero : due - now.instant
+        let count =
+            inProcessSessions.isEmpty || hasWork || stopDeadline != nil
+            ? (try? poller.wait(timeout: timeout)) ?? 0
+            : pollLendingNode(until: due)
+        now = node.advanceClock(SystemClock.now())
+        iteration += 1
+        let hadBacklog = isResting || hasBacklog
+        if hadBacklog { node.context.slice.finish() } else { node.context.slice.begin() }
+        if faultFilter != nil { releaseDelayedTraffic() }
+        for index in 0..<count { handleReadiness(poller[index]) }
+        if isKilled { return }
+        executeReadCommands()
+        if hasWork { resumeQueuedSessions() }
+        if node.nextWake <= now.instant {
+            node.handle(.wake, at: now)
+            advanceDeparture()
+            publishStatus()
+        }
+        runDiskMaintenance()
+        if nextPeriodicTasks <= now.instant { runPeriodicTasks() }
+        if nextLinkDeadline <= now.instant { connectLinks() }
+        drainEffects()
+        if !isResting { runSlowWork(inNewSlice: hadBacklog) }
+        deliverSpansIfDue()
+        if let page = node.takeUpcomingPage() { prefaultThread.prefault(page) }
+    }
+
     /// Whether a session can make progress without waiting for I/O.
     var hasWork: Bool {
-        !runnableSessions.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
-            || node.context.canStartWaitingRead
+        !runnableSessions.isEmpty || hasBacklog || node.context.budget.canGrant
     }
 
     func enqueue(_ session: ServerSession, in queue: inout [ServerSession]) {
@@ -18,9 +55,7 @@ extension Server {
         queue.append(session)
     }
 
-    /// Resumes the sessions that had work left after the last loop iteration, then as many sessions
-    /// paused by backpressure as the node has capacity for. A session that is paused again goes to
-    /// the back of the queue.
+    /// Resumes the sessions that had work left after the last loop iteration.
     func resumeQueuedSessions() {
         node.endBatch()
         let ready = runnableSessions
@@ -29,16 +64,55 @@ extension Server {
             session.isQueued = false
             markDirty(session)
         }
+    }
+
+    /// Queues a session that waits for capacity or for a time slice. The longer its last turn took,
+    /// the more sessions may overtake it.
+    func throttle(_ session: ServerSession) {
+        guard !session.isQueued else { return }
+        let delay = 2 * session.turn.length * Int64(throttledSessions.count + 1)
+        session.turn.rank = now.instant.nanoseconds + delay
+        enqueue(session, in: &throttledSessions)
+    }
+
+    /// Whether sessions or the node wait only for a time slice (design decision 0132).
+    var hasBacklog: Bool {
+        !node.context.slice.deferred.isEmpty || !throttledSessions.isEmpty && node.canAcceptRequests
+    }
+
+    /// Gives the time slice to the backlog and to the work that has waited for memory. A long
+    /// overrun is followed by a rest, in which the delayed requests complete their round trips.
+    func runSlowWork(inNewSlice: Bool) {
+        if inNewSlice { node.context.slice.begin() }
+        if hasBacklog { serveBacklog() }
+        balanceMemory()
+        let rest = -node.context.slice.remaining / 8
+        guard rest > 2 * TimeSlice.length else { return }
+        restEnd = SystemClock.instant() + .nanoseconds(min(rest, 10 * TimeSlice.length))
+    }
+
+    /// The sessions and the node's postponed work go first alternately.
+    private func serveBacklog() {
+        if iteration % 2 == 0 { resumeThrottledSessions() }
+        if !node.context.slice.deferred.isEmpty { node.handle(.wake, at: now) }
+        if iteration % 2 == 1 { resumeThrottledSessions() }
+        drainEffects()
+    }
+
+    private func resumeThrottledSessions() {
+        throttledSessions.sort { $0.turn.rank < $1.turn.rank }
         var served = 0
         let waiting = throttledSessions.count
-        while served < waiting, node.canAcceptRequests {
+        while served < waiting, node.canAcceptRequests, !node.context.slice.isOver {
             let session = throttledSessions[served]
             served += 1
             session.isQueued = false
             guard session.connection.descriptor >= 0 else { continue }
+            let remaining = node.context.slice.remaining
             session.receive(node: &node)
+            session.turn.length = min(max(0, remaining - node.context.slice.remaining), 1 << 32)
             trackPartialInput(session)
-            if session.isThrottled { enqueue(session, in: &throttledSessions) }
+            if session.isThrottled { throttle(session) }
             markDirty(session)
         }
         throttledSessions.removeFirst(served)
@@ -48,6 +122,7 @@ extension Server {
     /// per loop iteration, so that one fast client cannot starve the others.
     func resume(_ session: ServerSession) {
         guard session.canResume, session.lastResumedIteration != iteration else { return }
+        if session.hasYielded, !reserveInput(of: session) { return }
         session.lastResumedIteration = iteration
         // The commands may queue frames for peers, which need another pass of `drainEffects`.
         hasResumed = true

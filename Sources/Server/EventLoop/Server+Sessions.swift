@@ -12,10 +12,12 @@ extension Server {
         for _ in 0..<256 {
             guard let accepted = acceptNext(of: listener) else { return }
             let isRedis = listener === listeners.resp
+            // The input also holds a pipeline whose client does not read yet.
+            let maxInput = max(node.context.limits.maxCommandSize, 64 << 20)
             let connection = Connection(
                 accepted,
-                inputLimit: isRedis ? RedisConnection.maxInputSize : FrameHeader.maxFrameSize * 2,
-                outputLimit: configuration.node.limits.maxClientOutputBytes)
+                inputLimit: isRedis ? maxInput + 1 << 16 : FrameHeader.maxFrameSize * 2,
+                outputLimit: .max)
             let session = make(connection)
             offerTLS(to: session)
             if clientCount >= clientLimit { admitOverLimit(session) }
@@ -55,6 +57,7 @@ extension Server {
         guard (try? poller.add(descriptor, token: session.id, interest: session.interest)) != nil
         else { return session.connection.close() }
         sessions[session.id] = session
+        countMemory(of: session)
         node.context.metrics.connections += 1
         node.context.metrics.openConnections = sessions.count
         session.partialInput = session.isHandshaking ? (now.instant, 0) : nil
@@ -94,7 +97,8 @@ extension Server {
     }
 
     private func read(_ session: ServerSession, _ readiness: PollEvent) {
-        let outcome = session.connection.fill()
+        let outcome = reserveInput(of: session) ? session.connection.fill() : .full
+        if session.budget.isWaiting, readiness.isHungUp { return closeSession(session) }
         rearmIfNeeded(session, after: outcome, of: readiness)
         if session.lingerDeadline != nil { return discardInput(outcome, of: session) }
         if session.admissionDeadline != nil, !admit(session, after: outcome) { return }
@@ -107,7 +111,8 @@ extension Server {
             if !injectInputFaults(of: session) { session.receive(node: &node) }
             if wasHandshaking, !session.isHandshaking { handleHandshake(session) }
             trackPartialInput(session)
-        case .wouldBlock, .full: break
+        case .wouldBlock: break
+        case .full: if session.budget.isWaiting { session.partialInput = nil }
         case .closed:
             session.isHalfClosed = true
         case .failed: return closeSession(session)
@@ -185,7 +190,7 @@ extension Server {
     /// Schedules the session to be flushed in this loop iteration, because its output or poll
     /// interest may have changed.
     func markDirty(_ session: ServerSession) {
-        updateReplyBudget(for: session)
+        if session.connection.output.count > ConnectionBudget.allowance { countMemory(of: session) }
         guard !session.isDirty else { return }
         session.isDirty = true
         dirtySessions.append(session)
@@ -197,18 +202,22 @@ extension Server {
         guard session.connection.isEstablished else { return }
         resume(session)
         if !session.wantsInput {
-            if session.isThrottled { enqueue(session, in: &throttledSessions) }
+            if session.isThrottled { throttle(session) }
             if let values = session.takeAwaitedValues() { read(values, for: session) }
         }
         guard writeAheadLog == nil || writeWAL() else { return }
         let durableEnd = durableOutputEnd(of: session)
         let outcome = session.connection.flush(upTo: durableEnd)
+        if outcome == .done, session.refill(node: &node) {
+            // A subscriber that reads quickly must not keep the loop for all of a large message.
+            let mayContinue = session.isQueued || SystemClock.instant() < now.instant + Self.maxTurn
+            return mayContinue ? markDirty(session) : enqueue(session, in: &runnableSessions)
+        }
         if session.hasAnsweredRequests {
             session.recordAnsweredRequests(
                 in: &node.context.metrics.operations, durableEnd: durableEnd)
         }
-        if session.connection.output.capacity > ReplyBudget.minReplySize { trimOutput(of: session) }
-        updateReplyBudget(for: session)
+        countMemory(of: session)
         switch outcome {
         case .done:
             session.stalledOutput = nil
@@ -239,9 +248,11 @@ extension Server {
         updateInterest(session, wantsToWrite: outcome == .wouldBlock)
     }
 
+    private static let maxTurn = Duration.milliseconds(50)
+
     private func updateInterest(_ session: ServerSession, wantsToWrite: Bool) {
         var interest = PollInterest.edgeTriggered
-        if session.shouldReadSocket || mayReadAhead(of: session), !session.isHalfClosed {
+        if session.shouldReadSocket, !session.isHalfClosed {
             interest.insert(.read)
         }
         if wantsToWrite { interest.insert(session.connection.writeInterest) }
@@ -250,28 +261,11 @@ extension Server {
         try? poller.modify(session.connection.descriptor, token: session.id, interest: interest)
     }
 
-    /// Returns whether to keep buffering input from a client that is not reading its replies,
-    /// within per-client and total byte limits. Otherwise a client that sends its entire pipeline
-    /// before reading would deadlock (design decision 0024).
-    private func mayReadAhead(of session: ServerSession) -> Bool {
-        let bytes = session.isOutputBacklogged ? session.connection.input.count : 0
-        readAhead += bytes - session.readAhead
-        session.readAhead = bytes
-        return session.isOutputBacklogged && bytes < Self.maxReadAhead
-            && readAhead < Self.maxTotalReadAhead
-    }
-
-    private static let maxReadAhead = 64 << 20
-    private static let maxTotalReadAhead = 256 << 20
-
     /// Closes the connection and notifies the node, which releases the session's state.
     func closeSession(_ session: ServerSession) {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         lastRepliedSession = nil
         if let id = session.inProcessID { inProcessSessions[id] = nil }
-        readAhead -= session.readAhead
-        node.context.replies.budget.unsentBytes -= session.budgetedOutput
-        session.budgetedOutput = 0
         node.context.metrics.openConnections = sessions.count
         try? poller.remove(session.connection.descriptor)
         closedTraffic.received &+= session.connection.bytesReceived
@@ -290,8 +284,7 @@ extension Server {
         }
     }
 
-    private func disconnectSlow(_ session: ServerSession, _ reason: String, mayReply: Bool = false)
-    {
+    func disconnectSlow(_ session: ServerSession, _ reason: String, mayReply: Bool = false) {
         node.context.metrics.connectionsDisconnected += 1
         logEvent(
             LogEvent(
@@ -331,11 +324,12 @@ extension Server {
             } else if let deadline = session.lingerDeadline, deadline < now.instant {
                 closeSession(session)
             } else if session.stalledOutput != nil {
-                // Linux reports a socket as writable only when a third of its buffer is free, which
-                // can be over a megabyte. A write finds the progress of a slower reader.
+                // Linux reports a socket as writable only when much of its buffer is free. A write
+                // finds the progress of a slower reader.
                 markDirty(session)
             } else if session.connection.input.isEmpty, session.connection.output.isEmpty {
                 session.shrink()
+                countMemory(of: session)
             }
         }
     }

@@ -46,6 +46,8 @@ final class ServerSession {
     /// Whether the session is already in one of the server's queues of sessions to resume
     /// (`runnableSessions` or `throttledSessions`).
     @exclusivity(unchecked) var isQueued = false
+    /// The nanoseconds that the session's last turn took, and its rank in the queue for the next.
+    @exclusivity(unchecked) var turn: (length: Int64, rank: Int64) = (0, 0)
     /// When an incomplete command started waiting for more input, and the total bytes received by
     /// then.
     @exclusivity(unchecked) var partialInput: (since: Instant, bytes: UInt64)?
@@ -54,11 +56,7 @@ final class ServerSession {
     @exclusivity(unchecked) var durableEnd: UInt64 = 0
     /// Whether the session is queued for the next fsync.
     @exclusivity(unchecked) var isAwaitingSync = false
-    /// Bytes of input buffered from this client while it is not reading its replies. They count
-    /// towards the server's `readAhead` total.
-    @exclusivity(unchecked) var readAhead = 0
-    /// Bytes of unsent output that count towards the node's `ReplyBudget`.
-    @exclusivity(unchecked) var budgetedOutput = 0
+    @exclusivity(unchecked) var budget: ConnectionBudget
     /// When the socket stopped accepting output, and the bytes transferred by then (`progress`).
     /// Used to detect a client that reads too slowly.
     @exclusivity(unchecked) var stalledOutput: (since: Instant, bytes: UInt64)?
@@ -67,24 +65,28 @@ final class ServerSession {
     /// When the connection is closed unless it has logged in.
     var loginDeadline: Instant?
     /// The ID by which a client in this process refers to the connection.
-    var inProcessID: UInt64?
+    @exclusivity(unchecked) var inProcessID: UInt64?
     /// When an HTTP connection was accepted.
     private var acceptTime: Instant?
 
     init(_ connection: Connection, resp: RedisConnection) {
         (id, self.connection, self.resp) = (resp.id, connection, resp)
+        budget = ConnectionBudget(session: id)
     }
 
     init(_ connection: Connection, rpc: RPCSession) {
         (id, self.connection, self.rpc) = (rpc.id, connection, rpc)
+        budget = ConnectionBudget(session: id)
     }
 
     init(_ connection: Connection, http: HTTPSession, now: Instant) {
         (id, self.connection, self.http, acceptTime) = (http.id, connection, http, now)
+        budget = ConnectionBudget(session: id)
     }
 
     init(_ connection: Connection, link: OutboundPeerSession, id: UInt64) {
         (self.id, self.connection, self.link) = (id, connection, link)
+        budget = ConnectionBudget(session: id)
     }
 
     /// Tells the protocol handler who the client is. Call before the first input.
@@ -118,6 +120,7 @@ final class ServerSession {
             isClosing = isClosing || link!.state == .closing
         }
         isPaused = !wantsInput || http?.hasYielded == true
+        if isPeer, node.context.hasManyEffects { isPaused = true }
     }
 
     /// Whether requests have their replies and are not yet in the node's metrics.
@@ -214,8 +217,8 @@ final class ServerSession {
         }
     }
 
-    func deliver(_ message: PublishedMessage) {
-        resp?.deliver(message, output: &connection.output)
+    func deliver(_ message: PublishedMessage, _ payloads: SharedPayloads) {
+        resp?.deliver(message, payloads, output: &connection.output)
         isClosing = isClosing || resp?.isClosing == true
     }
 
@@ -259,7 +262,10 @@ final class ServerSession {
     }
 
     /// Releases what the protocol handler holds in the node, because the connection is closed.
-    func release(node: inout Node) { http?.close(node: &node) }
+    func release(node: inout Node) {
+        resp?.discardReplies()
+        http?.close(node: &node)
+    }
 
     /// Whether the response to an HTTP request is not complete or not sent. An interrupted stream
     /// of changes does not count, because its reader can resume elsewhere.
@@ -276,7 +282,8 @@ final class ServerSession {
 
     /// Whether a part of a request has arrived and only the client can make it proceed.
     var awaitsClient: Bool {
-        !isPaused && (http?.awaitsClient ?? (!connection.input.isEmpty && !isWaiting))
+        !isPaused && !budget.isWaiting
+            && (http?.awaitsClient ?? (!connection.input.isEmpty && !isWaiting))
     }
 
     /// Returns this connection's CLIENT LIST line, or nil if it is not a Redis connection.
@@ -286,7 +293,7 @@ final class ServerSession {
 
     /// Whether the protocol handler can accept more input now.
     var wantsInput: Bool {
-        if isClosing || connection.output.count >= IOBuffer.outputHighWaterMark {
+        if isClosing || connection.output.isBacklogged {
             return false
         }
         return resp?.wantsInput ?? rpc?.wantsInput ?? http?.wantsInput ?? true
@@ -295,17 +302,17 @@ final class ServerSession {
     /// Whether to read from the socket. Reading continues during a streaming response, a GREP or a
     /// blocking command, so that a disconnect is detected.
     var shouldReadSocket: Bool {
+        if budget.isWaiting { return false }
         if lingerDeadline != nil || connection.isNegotiating { return true }
         // An HTTP handler applies back-pressure by leaving the body in the input buffer.
         if http != nil { return !isClosing && connection.input.count < Self.maxInputWhileBlocked }
         if wantsInput { return true }
+        // Many Redis libraries send an entire pipeline before they read any reply, and would
+        // otherwise deadlock (design decision 0024).
+        if resp != nil, !isClosing, connection.output.isBacklogged {
+            return connection.input.count < connection.inputLimit
+        }
         return resp?.isInLongCommand == true && connection.input.count < Self.maxInputWhileBlocked
-    }
-
-    /// Whether so many replies to a Redis client are unsent that its commands are paused. This
-    /// happens because many client libraries send an entire pipeline before they read any reply.
-    var isOutputBacklogged: Bool {
-        resp != nil && !isClosing && connection.output.count >= IOBuffer.outputHighWaterMark
     }
 
     /// Bytes transferred on the connection so far, used to detect a stalled client. Received bytes
@@ -317,7 +324,10 @@ final class ServerSession {
     private static let maxInputWhileBlocked = 64 << 10
 
     /// Whether the protocol handler was paused and can now continue.
-    var canResume: Bool { isPaused && wantsInput }
+    var canResume: Bool { isPaused && wantsInput && !(budget.isWaiting && hasYielded) }
+
+    /// Whether an HTTP request continues without further input, as a compressed body does.
+    var hasYielded: Bool { http?.hasYielded == true }
 
     /// The node ID that the remote peer gave in its handshake; nil for clients and outbound
     /// connections.
@@ -334,15 +344,41 @@ final class ServerSession {
     /// a half-close is treated as a disconnect.
     var repliesAfterHalfClose: Bool {
         if let http { return http.repliesAfterHalfClose }
-        return resp.map { !$0.isIdle && !$0.waitsForGrep && !$0.isBlocked } ?? false
+        return resp.map { (!$0.isIdle || $0.isThrottled) && !$0.waitsForGrep && !$0.isBlocked }
+            ?? false
     }
 
     /// Releases the buffer memory that a burst of traffic allocated.
     func shrink() {
-        connection.shrink(keeping: 64 << 10)
+        connection.shrink(keeping: ConnectionBudget.allowance / 2)
         resp?.shrink()
     }
 
     /// Whether the RPC handshake is still incomplete.
     var isHandshaking: Bool { rpc?.state == .handshake || link?.state == .handshake }
+}
+
+/// The session's part of the `MemoryBudget`.
+extension ServerSession {
+    /// Whether the connection is open and its remote end is not a member.
+    var isClient: Bool { !isPeer && link == nil && connection.descriptor >= 0 }
+
+    var memory: SessionMemory { resp?.memory ?? http?.memory ?? SessionMemory() }
+
+    /// Whether only the client can make the session release its memory.
+    var isBlocking: Bool {
+        if stalledOutput != nil || awaitsClient { return true }
+        // An idle client can hold an open MULTI block.
+        return resp?.isIdle == true && !isPaused && !budget.isWaiting
+            && memory.requests >= MemoryBudget.largeSize
+    }
+
+    /// Handles `NodeEffect.resume`.
+    func resume(_ shared: MemoryBudget) {
+        budget.resume(shared)
+        rpc?.resume(shared)
+    }
+
+    /// Moves queued messages to the output buffer. Returns whether there were any.
+    func refill(node: inout Node) -> Bool { resp?.refill(&connection.output, node: &node) ?? false }
 }

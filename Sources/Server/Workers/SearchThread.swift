@@ -12,7 +12,7 @@ final class SearchThread: @unchecked Sendable {
     /// A request to start a search or to produce its next batch.
     private enum Command: Sendable {
         case open(SearchTask)
-        case next(UInt64)
+        case next(UInt64, allowance: Int?)
     }
 
     private let commands: Mailbox<Command>
@@ -39,7 +39,9 @@ final class SearchThread: @unchecked Sendable {
     /// Queues a new search. Returns false if the queue is full.
     func open(_ task: SearchTask) -> Bool { commands.post(.open(task)) }
 
-    func next(_ id: UInt64) -> Bool { commands.post(.next(id)) }
+    func next(_ id: UInt64, allowance: Int?) -> Bool {
+        commands.post(.next(id, allowance: allowance))
+    }
 
     /// Cancels a search, even in the middle of a batch.
     func cancel(_ id: UInt64) {
@@ -87,7 +89,7 @@ final class SearchThread: @unchecked Sendable {
     private func perform(_ command: Command) {
         switch command {
         case .open(let task): scheduler.submit(task, now: SystemClock.instant())
-        case .next(let id): scheduler.requestBatch(id)
+        case .next(let id, let allowance): scheduler.requestBatch(id, allowance: allowance)
         }
     }
 

@@ -90,7 +90,7 @@ extension PubSub {
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         announceInterest(&context)
-        guard wantedKeyEvents > .none else { return }
+        guard wantedKeyEvents > .none, !isBacklogged else { return }
         let events = keyEvents
         (keyEvents, keyEventBytes) = ([], 0)
         for event in events where context.master(of: event.partition, replica) == context.id {
@@ -131,11 +131,8 @@ extension PubSub {
         _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
     ) {
         let isWantedByPeer = context.now.instant < peerInterestUntil
-        if context.configuration.respMode == .proxy || isWantedByPeer {
-            publish(payload, to: channel, nil, &context)
-        } else {
-            _ = deliverLocally(payload, on: channel, &context)
-        }
+        let isLocal = context.configuration.respMode != .proxy && !isWantedByPeer
+        publish(Publication(channel: channel, payload: payload, isLocal: isLocal), &context)
     }
 }
 

@@ -10,6 +10,17 @@ struct PendingPublish {
     var receivers: Int
 }
 
+/// A message that is published on this node.
+struct Publication {
+    let channel: [UInt8]
+    let payload: [UInt8]
+    var request: RequestID?
+    /// Whether only this node's subscribers receive the message.
+    var isLocal = false
+
+    var footprint: Int { channel.count + payload.count + 128 }
+}
+
 /// Cluster-wide Pub/Sub: a message published on one node reaches the subscribers on all nodes.
 /// Delivery is at most once; an unreachable node misses the message.
 package struct PubSub {
@@ -29,7 +40,14 @@ package struct PubSub {
     var peerInterestUntil = Instant.start
     var peerWriteInterestUntil = Instant.start
 
+    /// The messages that wait for a `TimeSlice`, oldest first, and the memory of the array.
+    private var backlog: ArraySlice<Publication> = []
+    private var backlogBytes = 0
+
     package init() {}
+
+    /// Whether publishers must wait until the backlog has been delivered.
+    package var isBacklogged: Bool { backlogBytes > 8 << 20 }
 
     /// Delivers a message to local subscribers and sends it to all reachable peers.
     ///
@@ -38,7 +56,38 @@ package struct PubSub {
     package mutating func publish(
         _ payload: [UInt8], to channel: [UInt8], _ request: RequestID?, _ context: inout NodeContext
     ) {
+        publish(Publication(channel: channel, payload: payload, request: request), &context)
+    }
+
+    mutating func publish(_ message: Publication, _ context: inout NodeContext) {
+        if backlog.isEmpty {
+            guard mustYield(context) else { return send(message, &context) }
+            context.postpone(.publicationsDue)
+        }
+        backlog.append(message)
+        backlogBytes += message.footprint
+    }
+
+    /// Publishes as much of the backlog as one turn allows.
+    package mutating func resume(_ context: inout NodeContext) {
+        while let message = backlog.popFirst() {
+            send(message, &context)
+            if !backlog.isEmpty, mustYield(context) { return context.postpone(.publicationsDue) }
+        }
+        (backlog, backlogBytes) = ([], 0)
+    }
+
+    /// Patterns take time even if they do not match, and then leave no effects.
+    private func mustYield(_ context: borrowing NodeContext) -> Bool {
+        if context.hasManyEffects { return true }
+        guard subscriptions.patternCount > 100 else { return false }
+        return context.slice.isOver
+    }
+
+    private mutating func send(_ message: Publication, _ context: inout NodeContext) {
+        let (channel, payload, request) = (message.channel, message.payload, message.request)
         let count = deliverLocally(payload, on: channel, &context)
+        if message.isLocal { return }
         let requestID = context.nextID()
         let body = PublishMessage(channel: channel, payload: payload).encoded()
         var awaited: Set<NodeID> = []
@@ -62,7 +111,7 @@ package struct PubSub {
         context.peers.all.filter(\.isReachable).map(\.id)
     }
 
-    mutating func deliverLocally(
+    private mutating func deliverLocally(
         _ payload: [UInt8], on channel: [UInt8], _ context: inout NodeContext
     ) -> Int {
         let receivers = subscriptions.subscribers(to: channel)

@@ -22,6 +22,8 @@ package struct Subscriptions {
 
     private var channels: [[UInt8]: Set<UInt64>] = [:]
     private var patterns: [[UInt8]: Set<UInt64>] = [:]
+    /// The simplified form of each of `patterns`.
+    private var globs: [[UInt8]: [UInt8]] = [:]
     private var clients: [UInt64: [Kind: Set<[UInt8]>]] = [:]
     private var nameBytes: [UInt64: Int] = [:]
     /// The number of subscriptions to keyspace notifications, and how many of them need write
@@ -61,6 +63,11 @@ package struct Subscriptions {
         return kind == .shard ? shards : count(of: client) - shards
     }
 
+    /// Returns the approximate memory of a client's subscriptions in bytes.
+    package func footprint(of client: UInt64) -> Int {
+        nameBytes[client, default: 0] + 192 * count(of: client)
+    }
+
     package var channelCount: Int { channels.count }
     package var patternCount: Int { patterns.count }
 
@@ -78,7 +85,9 @@ package struct Subscriptions {
         switch kind {
         case .channel: channels[name, default: []].insert(client)
         case .shard: channels[Self.shardPrefix + name, default: []].insert(client)
-        case .pattern: patterns[name, default: []].insert(client)
+        case .pattern:
+            patterns[name, default: []].insert(client)
+            globs[name] = RedisGlob.simplified(name)
         }
     }
 
@@ -93,7 +102,9 @@ package struct Subscriptions {
         switch kind {
         case .channel: Self.remove(client, from: &channels, name)
         case .shard: Self.remove(client, from: &channels, Self.shardPrefix + name)
-        case .pattern: Self.remove(client, from: &patterns, name)
+        case .pattern:
+            Self.remove(client, from: &patterns, name)
+            if patterns[name] == nil { globs[name] = nil }
         }
     }
 
@@ -116,8 +127,8 @@ package struct Subscriptions {
         var found: [(client: UInt64, pattern: [UInt8]?)] =
             (channels[channel] ?? []).sorted().map { ($0, nil) }
         guard !channel.starts(with: Self.shardPrefix) else { return found }
-        for pattern in patterns.keys.sorted(by: { $0.lexicographicallyPrecedes($1) })
-        where RedisGlob.matches(pattern[...], channel[...]) {
+        let matching = globs.compactMap { RedisGlob.matches($1[...], channel[...]) ? $0 : nil }
+        for pattern in matching.sorted(by: { $0.lexicographicallyPrecedes($1) }) {
             found += patterns[pattern]!.sorted().map { ($0, pattern) }
         }
         return found
@@ -129,10 +140,10 @@ package struct Subscriptions {
         case .channels(let names):
             Dictionary(names.map { ($0, channels[$0]?.count ?? 0) }) { first, _ in first }
         case .matching(let pattern):
-            channels.filter { name, _ in
+            channels.filter { [glob = pattern.map(RedisGlob.simplified)] name, _ in
                 let wantsShardChannels = pattern?.starts(with: Self.shardPrefix) == true
                 return name.starts(with: Self.shardPrefix) == wantsShardChannels
-                    && pattern.map { RedisGlob.matches($0[...], name[...]) } ?? true
+                    && glob.map { RedisGlob.matches($0[...], name[...]) } ?? true
             }.mapValues(\.count)
         case .patterns: patterns.mapValues(\.count)
         }

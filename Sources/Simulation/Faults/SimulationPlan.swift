@@ -117,6 +117,10 @@ package struct SimulationPlan: Sendable {
     /// The bytes per second that each link carries during the faults. Such a run also ends with the
     /// transfer of a large value over slow links.
     package private(set) var bandwidth: Int?
+    /// A tiny budget for client memory in bytes. Such a run has clients that stop reading.
+    package var clientMemory: Int?
+    /// Whether the time slices of some nodes end at random.
+    var hasRandomSlices = false
 
     /// Whether a node restarts after the faults, while the memory is still full.
     package private(set) var restartsFullNode = false
@@ -133,7 +137,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 10
+    package static let latestRevision = 11
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -182,6 +186,18 @@ package struct SimulationPlan: Sendable {
         addDatabaseFlushes(seed: seed)
         addClockRewinds(seed: seed)
         hasEncodedValues = revision >= 10 && seed % 5 == 2 && memoryLimit == nil
+        hasRandomSlices = revision >= 11
+        if revision >= 11 { addStalledClients(seed: seed) }
+    }
+
+    /// Adds stalled clients, unless the store or the links are too small for their values.
+    /// The simulated connections of direct clients cannot wait for memory.
+    private mutating func addStalledClients(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 19 << 56)
+        guard memoryLimit == nil, bandwidth == nil, !hasDirectClients, random.oneIn(3) else {
+            return
+        }
+        clientMemory = random.pick([512 << 10, 1 << 20])
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -379,6 +395,10 @@ package struct SimulationPlan: Sendable {
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         if let fullMemory { configuration.limits.maxMemory = fullMemory }
         if let journalMemory { configuration.limits.maxJournalMemory = journalMemory }
+        if let clientMemory {
+            configuration.limits.maxClientMemory = clientMemory
+            configuration.limits.largeReservationSize = 16
+        }
         configuration.limits.allowsFastPath = allowsFastPath
         configuration.limits.searchBatchSize = searchBatch
         // Large collections are stored in chunks. A tiny chunk size makes most of the workload's

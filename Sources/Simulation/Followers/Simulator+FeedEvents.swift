@@ -33,7 +33,7 @@ extension Simulator {
                 record(change, on: connection)
             case .hit(let hit):
                 count += 1
-                check(hit, for: follower)
+                check(hit.decoded(), for: follower)
                 record(.init(key: hit.key, version: hit.version, kind: .set), on: connection)
             case .flush(let version): follower.copy.flush(upTo: version)
             case .endOfExisting:

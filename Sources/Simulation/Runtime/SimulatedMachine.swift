@@ -75,6 +75,8 @@ final class SimulatedProcess {
     var links: [NodeID: Link] = [:]
     /// The connections of Redis clients, oldest first.
     var redisSessions: [SimulatedRedisSession] = []
+    var stalledClients: [StalledClient] = []
+    var eviction = ClientEviction()
     let commandStats = CommandMonitoring()
     /// The connections of clients that coordinate their own reads and writes, by client number.
     var directSessions: [Int: RPCSession] = [:]
@@ -110,6 +112,14 @@ final class SimulatedProcess {
         node = Node(
             configuration: configuration, state: state, seed: seed, now: now, segmentLog: records,
             persisted: records?.read())
+    }
+
+    func endSlicesAtRandom(seed: UInt64) {
+        var (random, time) = (SeededGenerator(seed: seed), Int64(0))
+        node.context.slice.clock = {
+            if random.oneIn(8) { time += TimeSlice.length }
+            return time
+        }
     }
 }
 
@@ -165,6 +175,8 @@ enum SimulatedEvent {
     case redis(RedisClientEvent)
     case nearCache(NearCacheEvent)
     case follower(FollowerEvent)
+    /// The clients that stop reading take their next step.
+    case stalledClients
     case fault(Int)
     /// A fault that has no schedule ends.
     case heal(FaultScheduleState.HealAction)
@@ -195,7 +207,7 @@ enum SimulatedEvent {
         case .nearCache(let event): event.machine
         case .follower(let event): event.machine
         case .response, .client, .clientTimeout, .fault, .heal, .operate, .syncFailure, .blackout,
-            .powerOn:
+            .powerOn, .stalledClients:
             nil
         }
     }

@@ -7,7 +7,8 @@ final class SimulatedRedisSession {
     /// Redis sessions have IDs from this one upwards, and all other sessions have lower IDs.
     static let firstID: UInt64 = 1 << 48
 
-    let client: Int
+    /// The number of the Redis client; nil for a `StalledClient`.
+    let client: Int?
     let machine: Int
     let boot: Int
     let connection: RedisConnection
@@ -22,7 +23,7 @@ final class SimulatedRedisSession {
     /// Arrival time of the last segment, in either direction.
     var lastArrival: Int64 = 0
 
-    init(client: Int, machine: Int, boot: Int, connection: RedisConnection) {
+    init(client: Int?, machine: Int, boot: Int, connection: RedisConnection) {
         self.client = client
         self.machine = machine
         self.boot = boot

@@ -12,11 +12,16 @@ extension Simulator {
     func drainEffects(_ machine: SimulatedMachine) {
         guard let process = machine.process, persist(machine, process) else { return }
         repeat {
+            process.countClientMemory()
+            process.node.context.slice.begin()
+            process.node.grantMemory()
             while !process.node.context.isDrained {
                 var effects: [NodeEffect] = []
                 swap(&effects, &process.node.effects)
                 for effect in effects { perform(effect, of: machine, process) }
                 deliverFastPathReplies(process)
+                process.countClientMemory()
+                process.node.grantMemory()
             }
         } while resumeRedisSessions(process)
         if !process.redisSessions.isEmpty {
@@ -66,6 +71,9 @@ extension Simulator {
     ) {
         switch effect {
         case .reply(let response, let id) where id.session >= SimulatedRedisSession.firstID:
+            if let client = process.stalledClient(id.session), client.requestCount > 0 {
+                return receive(response, by: client)
+            }
             guard let session = process.redisSession(id.session) else { return }
             session.connection.deliver(
                 response, id.number, node: &process.node, output: &session.output)
@@ -87,7 +95,12 @@ extension Simulator {
         case .listKeys(let selection, let id):
             process.redisSession(id.session)?.connection
                 .scanKeys(selection, for: id.number, node: &process.node)
-        case .message, .invalidation, .monitorLine, .listClients, .disconnect: break
+        case .message(let message, let id):
+            guard let session = process.redisSession(id) else { return }
+            let payloads = process.node.context.budget.shared
+            session.connection.deliver(message, payloads, output: &session.output)
+        case .resume(let id): process.stalledClient(id)?.budget.resume(process.node.context.budget)
+        case .invalidation, .monitorLine, .listClients, .disconnect: break
         case .datagram(let bytes, let address):
             send(process.vault?.encrypt(bytes) ?? bytes, to: address, from: machine)
         case .keyring(let effect):
@@ -100,8 +113,8 @@ extension Simulator {
         case .search(let task):
             process.searches.submit(task, now: moment(machine).instant)
             scheduleSearch(machine, process)
-        case .searchNext(let id):
-            process.searches.requestBatch(id)
+        case .searchNext(let id, let allowance):
+            process.searches.requestBatch(id, allowance: allowance)
             scheduleSearch(machine, process)
         case .searchCancel(let id):
             guard let report = process.searches.cancel(id) else { return }

@@ -18,9 +18,11 @@ extension Simulator {
         let vault = plan.isEncrypted ? makeKeyVault(machine) : nil
         configuration.gossipEncryption = plan.isEncrypted ? .require : .off
         configuration.keyring = vault?.ring
+        let seed = random.next()
         machine.process = SimulatedProcess(
-            configuration: configuration, state: state, vault: vault, seed: random.next(),
+            configuration: configuration, state: state, vault: vault, seed: seed,
             now: moment, records: machine.wal)
+        if plan.hasRandomSlices, seed % 4 == 0 { machine.process?.endSlicesAtRandom(seed: seed) }
         startTracing(machine)
         writeCheckpoint(of: machine, leavesFiles: false)
         drainEffects(machine)

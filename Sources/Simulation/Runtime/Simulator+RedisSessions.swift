@@ -35,12 +35,16 @@ extension Simulator {
 
     /// Connects a client to a random running node. Returns nil if all nodes are down.
     func openRedisSession(client: Int) -> SimulatedRedisSession? {
-        guard let machine = machines.filter({ $0.process != nil }).randomElement(using: &random),
-            let process = machine.process
-        else { return nil }
+        let machine = machines.filter { $0.process != nil }.randomElement(using: &random)
+        return machine.flatMap { openRedisSession(client: client, at: $0) }
+    }
+
+    func openRedisSession(client: Int?, at machine: SimulatedMachine) -> SimulatedRedisSession? {
+        guard let process = machine.process else { return nil }
         lastSessionID += 1
         let connection = RedisConnection(
-            id: SimulatedRedisSession.firstID + lastSessionID, address: "r\(client)",
+            id: SimulatedRedisSession.firstID + lastSessionID,
+            address: client.map { "r\($0)" } ?? "stalled",
             limits: machine.configuration.limits, commandStats: process.commandStats,
             now: process.node.now)
         let session = SimulatedRedisSession(
@@ -62,7 +66,7 @@ extension Simulator {
         queue.add(.redis(event), at: session.lastArrival)
     }
 
-    private func execute(_ session: SimulatedRedisSession, _ process: SimulatedProcess) {
+    func execute(_ session: SimulatedRedisSession, _ process: SimulatedProcess) {
         session.connection.receive(&session.input, node: &process.node, output: &session.output)
         session.isPaused = !session.connection.wantsInput
         let now = process.node.now.instant
@@ -94,12 +98,14 @@ extension Simulator {
             else { continue }
             execute(session, process)
             hasResumed = hasResumed || !connection.isThrottled || !process.node.context.isDrained
+            if process.node.context.slice.isOver { hasResumed = true }
         }
         return hasResumed
     }
 
     func sendRedisOutput(_ process: SimulatedProcess) {
-        for session in process.redisSessions where !session.output.isEmpty {
+        for session in process.redisSessions where session.client != nil && !session.output.isEmpty
+        {
             transmit(.output(session.output.bytes, session), on: session)
             session.output.removeAll()
         }

@@ -17,6 +17,8 @@ final class Simulator {
     /// True time in nanoseconds.
     var now: Int64 = 10_000_000_000
     var random: SeededGenerator
+    /// The generator of the stalled clients.
+    lazy var stallRandom = SeededGenerator(seed: plan.seed ^ 19 << 56)
     var trace: Trace
     var lastSessionID: UInt64 = 1 << 32
     /// Scratch space for indexing, shared by all machines because it is large.
@@ -185,6 +187,7 @@ final class Simulator {
         case .redis(let event): dispatch(event)
         case .nearCache(let event): dispatch(event)
         case .follower(let event): dispatch(event)
+        case .stalledClients: stepStalledClients()
         case .syncFailure(let machine): machines[machine].wal?.failsNextSync = true
         case .fault(let index): toggleFault(index)
         case .heal(let action): if areFaultsEnabled { apply(action) }

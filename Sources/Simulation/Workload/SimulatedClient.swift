@@ -90,6 +90,7 @@ struct KeyValueWorkload {
     /// Whether a key belongs to this workload, and not to one of the others.
     static func owns(_ key: Key) -> Bool {
         !CoordinationWorkloads.owns(key) && !RedisWorkload.owns(key)
+            && !key.bytes.starts(with: StalledClient.keyPrefix.utf8)
     }
 
     var keys: [Key] {

@@ -74,8 +74,7 @@ extension Simulator {
     }
 
     func receive(_ bytes: [UInt8], on session: SimulatedRedisSession) {
-        let client = redisClients[session.client]
-        guard client.session === session else { return }
+        guard let client = currentClient(of: session) else { return }
         session.replies.append(bytes)
         while !session.replies.isEmpty {
             let result = session.decoder.next(UnsafeRawBufferPointer(session.replies.readable))
@@ -125,15 +124,18 @@ extension Simulator {
         count("add to a \(size) \(collection.kind.rawValue)")
     }
 
+    private func currentClient(of session: SimulatedRedisSession) -> SimulatedRedisClient? {
+        redisClients.first { $0.session === session }
+    }
+
     private func close(_ session: SimulatedRedisSession) {
-        redisClients[session.client].session = nil
+        currentClient(of: session)?.session = nil
         transmit(.closed(session), on: session)
     }
 
     /// Closes a connection after a timeout or a crash. The outcomes of its operations are unknown.
     func abandon(_ session: SimulatedRedisSession) {
-        let client = redisClients[session.client]
-        guard client.session === session else { return }
+        guard let client = currentClient(of: session) else { return }
         close(session)
         guard !client.pipeline.isEmpty else { return }
         log { "r\(client.number) abandoned" }

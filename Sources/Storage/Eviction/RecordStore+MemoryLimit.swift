@@ -18,6 +18,11 @@ extension RecordStore {
             || allocatedBytes + mapped + segments.maxSegmentSize <= limit
     }
 
+    /// Returns whether an ordinary write that adds this many bytes is certain to be rejected.
+    package func refuses(growth: Int) -> Bool {
+        !configuration.evictsOrSpills && usedBytes - tombstoneBytes + growth > capacity
+    }
+
     /// Returns whether a write that `admits` has rejected may exceed the memory limit.
     ///
     /// A removal writes its new chunks before the old ones are deleted, and a transaction also

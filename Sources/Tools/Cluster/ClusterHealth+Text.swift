@@ -16,6 +16,20 @@ extension ClusterHealth {
         return text + "\n" + layout.paragraph(title)
             + layout.table(columns, nodes.map(\.row), leftAligned: 3, split: 3)
             + (nodes.contains { $0.health?.memoryLimit != nil } ? Self.limitNote : "")
+            + memoryTable(layout)
+    }
+
+    /// Shows what holds each member's memory. A part of a total is shown only while it is in use.
+    private func memoryTable(_ layout: TextLayout) -> String {
+        var columns: [String] = []
+        for use in nodes.flatMap({ $0.health?.memoryUses ?? [] }) where !columns.contains(use.name)
+        {
+            if use.bytes > 0 || !use.name.contains(".") { columns.append(use.name) }
+        }
+        guard columns.count > 1 else { return "" }
+        let rows = nodes.map { node in [node.member.name] + columns.map(node.memoryText) }
+        let split = columns.firstIndex { $0.contains(".") } ?? columns.count / 2
+        return "\n" + layout.table(["memory"] + columns, rows, leftAligned: 1, split: split + 1)
     }
 }
 
@@ -28,6 +42,11 @@ extension ClusterHealth.MemberHealth {
             health?.memoryLimit.map { ByteSizeFormat.approximate($0) } ?? "-",
             "\(member.recoveringPartitions)", repair.map { "\($0.hints)" } ?? "-", lastSyncText,
         ]
+    }
+
+    fileprivate func memoryText(of name: String) -> String {
+        let use = health?.memoryUses.first { $0.name == name }
+        return use.map { ByteSizeFormat.approximate($0.bytes) } ?? "-"
     }
 
     /// How long ago anti-entropy last found the member in sync with its reachable replicas, for the

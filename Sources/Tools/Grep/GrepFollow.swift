@@ -44,7 +44,7 @@ struct GrepFollow: FeedPrinter {
 
     mutating func print(_ event: ChangeEvent, to bytes: inout [UInt8]) {
         if case .hit(let hit) = event {
-            printer.print(hit, to: &bytes)
+            printer.print(hit.decoded(), to: &bytes)
         } else if isJSON {
             bytes += ChangeJSONLinesEncoder.records(of: event)
         }

@@ -1,24 +1,41 @@
+import CPOSIX
+
 /// A byte queue for I/O, backed by one reusable allocation. Bytes are appended at the tail and
 /// consumed at the head. The buffer grows on demand and has no limit of its own: the caller must
 /// check `count` against its limit before appending.
 package struct IOBuffer: ~Copyable {
-    /// A connection starts no request while its output holds this many bytes, because a short
-    /// request can have a large reply.
+    /// The usual value of `highWaterMark`.
     package static var outputHighWaterMark: Int { 1 << 20 }
 
     private var base: UnsafeMutableRawPointer?
     private var head = 0
     private var tail = 0
-    package private(set) var capacity = 0
+    /// The capacity, and in the low byte the logarithm of the high-water mark. With a fifth word,
+    /// each borrow of a connection's buffer would allocate a coroutine frame.
+    private var sizes = outputHighWaterMark.trailingZeroBitCount
+
+    package private(set) var capacity: Int {
+        get { sizes >> 8 }
+        set { sizes = newValue << 8 | sizes & 0xff }
+    }
+
+    /// A connection starts no request while its output holds this many bytes, because a short
+    /// request can have a large reply. It is a power of two.
+    package var highWaterMark: Int {
+        get { 1 &<< (sizes & 0xff) }
+        set { sizes = capacity << 8 | newValue.trailingZeroBitCount }
+    }
 
     package init() {}
 
     package init(capacity: Int) { reserve(capacity) }
 
-    deinit { base?.deallocate() }
+    deinit { free(base) }
 
     package var count: Int { tail - head }
     package var isEmpty: Bool { tail == head }
+    /// Whether producers must wait until the client has read from this output.
+    package var isBacklogged: Bool { count >= highWaterMark }
 
     /// The bytes appended but not yet consumed. The pointer is valid until the next mutating call.
     /// A decoder may rewrite these bytes in place.
@@ -55,9 +72,27 @@ package struct IOBuffer: ~Copyable {
     /// Frees the allocation if the buffer is empty and its capacity exceeds `retained` bytes.
     package mutating func shrink(keeping retained: Int = 0) {
         guard isEmpty, capacity > retained else { return }
-        base?.deallocate()
+        free(base)
         base = nil
         (head, tail, capacity) = (0, 0, 0)
+    }
+
+    /// Frees the capacity that the contents do not need.
+    package mutating func trim() {
+        if isEmpty { shrink() } else { reallocate(count) }
+    }
+
+    /// Returns the capacity after `reserve(amount)`. The unread bytes move to the front if at least
+    /// half of the allocation is consumed and that suffices; otherwise the allocation grows by at
+    /// least half of them. Either way each byte is moved an amortised O(1) times.
+    package func capacity(reserving amount: Int) -> Int {
+        let needed = count + amount
+        if capacity - tail >= amount || head >= capacity / 2 && needed <= capacity {
+            return capacity
+        }
+        // The margin takes the few bytes that usually follow a large value.
+        guard needed <= 1 << 20 else { return max(needed + 1 << 16, count / 2 * 3) }
+        return max(256, capacity * 2, needed.roundedUpToPowerOfTwo)
     }
 
     /// Ensures that `amount` more bytes can be appended without moving or reallocating the
@@ -128,25 +163,17 @@ package struct IOBuffer: ~Copyable {
         return (base.unsafelyUnwrapped + tail).assumingMemoryBound(to: UInt8.self)
     }
 
-    /// Makes space for `amount` more bytes. Moves the unread bytes to the front if at least half of
-    /// the allocation is consumed and that suffices; otherwise at least doubles the allocation.
-    /// Either way each byte is moved an amortised O(1) times.
-    private mutating func compactOrGrow(_ amount: Int) {
-        let live = count
-        if let base, head >= capacity / 2, capacity - live >= amount {
-            base.copyMemory(from: base + head, byteCount: live)
-        } else {
-            let size = max(256, capacity * 2, (live + amount).roundedUpToPowerOfTwo)
-            let block = UnsafeMutableRawPointer.allocate(byteCount: size, alignment: 16)
-            if let base {
-                block.copyMemory(from: base + head, byteCount: live)
-                base.deallocate()
-            }
-            base = block
-            capacity = size
-        }
-        head = 0
-        tail = live
+    @inline(never)
+    private mutating func compactOrGrow(_ amount: Int) { reallocate(capacity(reserving: amount)) }
+
+    /// Moves the unread bytes to the front, and changes the capacity. `realloc` remaps a large
+    /// block, so that it is neither copied nor held twice.
+    private mutating func reallocate(_ size: Int) {
+        if let base, head > 0 { base.copyMemory(from: base + head, byteCount: count) }
+        (head, tail) = (0, count)
+        guard size != capacity else { return }
+        guard let block = realloc(base, size) else { fatalError("cannot allocate \(size) bytes") }
+        (base, capacity) = (block, size)
     }
 }
 

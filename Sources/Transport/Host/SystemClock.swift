@@ -14,6 +14,9 @@ package enum SystemClock {
     /// Returns the current time of the monotonic clock, which also runs while the machine sleeps.
     package static func instant() -> Instant { Instant(nanoseconds: grepvine_monotonic_time()) }
 
+    /// Returns monotonic nanoseconds that are cheap to read, and accurate to a few milliseconds.
+    package static func coarseTime() -> Int64 { grepvine_coarse_time() }
+
     /// Returns the wall clock minus the monotonic clock, in nanoseconds. Of three readings it takes
     /// the highest, because a pause between the two clocks makes the difference too low.
     package static func wallOffset() -> Int64 {

@@ -143,7 +143,7 @@ package struct RESPCommandDecoder: ~Copyable, @unchecked Sendable {
     }
 
     /// The number of entries allocated for the argument table.
-    var tableCapacity: Int { capacity }
+    package var tableCapacity: Int { capacity }
 }
 
 extension RESPCommandDecoder {

@@ -31,7 +31,7 @@ package final class Connection {
     }
 
     /// The minimum buffer space offered to one read, in bytes.
-    private static let readSize = 16 << 10
+    package static let readSize = 16 << 10
 
     /// The socket's file descriptor, or -1 after `close`.
     @exclusivity(unchecked) package private(set) var descriptor: Int32

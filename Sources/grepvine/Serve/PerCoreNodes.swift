@@ -39,14 +39,19 @@ enum PerCoreNodes {
                 "--cores \(count) needs \(count) consecutive ports from \(port.flag)"
                     + " \(port.first), which overlaps \(conflict.flag) \(conflict.first)")
         }
-        guard (base.node.limits.maxMemory ?? .max) / count >= minMemoryPerCore else {
+        let limits: [(flag: String, bytes: Int?, minimum: Int)] = [
+            ("--max-memory", base.node.limits.maxMemory, minMemoryPerCore),
+            ("--client-memory", base.node.limits.maxClientMemory, minClientMemoryPerCore),
+        ]
+        for (flag, bytes, minimum) in limits where (bytes ?? .max) / count < minimum {
             throw CommandError(
-                "--max-memory must be at least \(ByteSizeFormat.text(minMemoryPerCore * count))"
-                    + " for \(count) cores (\(ByteSizeFormat.text(minMemoryPerCore)) per core)")
+                "\(flag) must be at least \(ByteSizeFormat.text(minimum * count))"
+                    + " for \(count) cores (\(ByteSizeFormat.text(minimum)) per core)")
         }
     }
 
-    private static let minMemoryPerCore = 16 << 20
+    private static let minMemoryPerCore = ServerConfiguration.memoryRange.lowerBound
+    private static let minClientMemoryPerCore = ServerConfiguration.clientMemoryRange.lowerBound
 
     /// Derives the configuration of one core's node from that of the process. Cores are numbered
     /// from 0.
@@ -75,6 +80,8 @@ enum PerCoreNodes {
         let siblings = (0..<count).map { Address(host: host, port: base.port + UInt16($0)) }
         perCore.node.seeds += siblings.filter { !base.node.seeds.contains($0) }
         perCore.node.limits.maxMemory = base.node.limits.maxMemory.map { $0 / count }
+        perCore.node.limits.maxClientMemory = max(
+            base.node.limits.clientMemory / count, minClientMemoryPerCore)
         perCore.maxConnections = (base.maxConnections + count - 1) / count
         perCore.node.overrideReportedSettings(
             [

@@ -1,6 +1,7 @@
 import CLinux
 import GrepvineDistCore
 import GrepvineGossip
+import GrepvineReplication
 import GrepvineScripting
 import GrepvineServer
 import GrepvineTools
@@ -25,6 +26,9 @@ extension Command {
         ]
     ) { invocation in
         let plan = try ServePlan(invocation.values, invocation.console)
+        // On a small node, the blocks that malloc retains would be a large part of the process.
+        let clientMemory = plan.base.node.limits.clientMemory
+        if clientMemory < 256 << 20 { grepvine_limit_heap_blocks(Int32(clientMemory / 32)) }
         try plan.spanExporter?.start()
         defer { plan.spanExporter?.stop() }
         try ServiceThread.supervise(on: invocation.console) {

@@ -61,7 +61,8 @@ struct CgroupMemoryLimit {
 
 extension ResolvedSettings {
     /// Replaces the default of `--max-memory` with half of the cgroup's limit, if there is one. The
-    /// other half is for replies, hints, buffers and the page cache.
+    /// other half is for the program and three times `--client-memory`, whose default is lowered
+    /// if it would not fit.
     mutating func followCgroupLimit(on console: Console) throws(CommandError) {
         guard let setting = settings.first(where: { $0.flag == "max-memory" }),
             self[setting.flag]?.origin == .defaultValue
@@ -75,5 +76,11 @@ extension ResolvedSettings {
         let cores = self["cores"] == nil ? 1 : integer("cores")
         let mebibytes = max(16 * cores, (limit / 2 / nodes) >> 20)
         try set(setting, to: RawArgument(ByteSizeFormat.text(mebibytes << 20)), from: .cgroup)
+        let budget = (((limit / nodes) >> 20) - mebibytes - 64) / 3
+        guard budget < 64, let clients = settings.first(where: { $0.flag == "client-memory" }),
+            optionalText(clients.flag) == nil
+        else { return }
+        let size = ByteSizeFormat.text(max(32 * cores, budget) << 20)
+        try set(clients, to: RawArgument(size), from: .cgroup)
     }
 }

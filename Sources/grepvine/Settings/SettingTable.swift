@@ -162,6 +162,11 @@ extension Setting {
             "Time for which the journal of changed keys stays active after its last reader, so "
                 + "that the reader can resume from its cursor."),
         Setting(
+            key: "script.timeLimit", .duration(ServerConfiguration.scriptTimeRange),
+            to: \.node.timeouts.script, .limits, for: nodes,
+            "CPU time after which a Lua script or a MULTI block fails with nothing written. The "
+                + "node serves no other client during that time."),
+        Setting(
             key: "grep.maxBytes", .bytes(1...(1 << 50)), to: \.node.limits.maxSearchBytes, .limits,
             for: nodes,
             "Maximum bytes that one grep query may scan on this node; beyond it the result is "
@@ -179,6 +184,11 @@ extension Setting {
             for: nodes,
             "Memory limit for data and indexes. --eviction selects the behaviour at this limit. "
                 + "In a container with a memory limit, the default is half of that limit."),
+        Setting(
+            key: "client.memory", .bytes(ServerConfiguration.clientMemoryRange),
+            to: \.node.limits.maxClientMemory, .limits, for: nodes,
+            "Memory budget for the requests, replies and streams of all clients, in addition to "
+                + "--max-memory. Default: a quarter of --max-memory, and at least 64m."),
         Setting(
             key: "eviction", .choice(of: Eviction.self), to: \.node.limits.eviction,
             .limits, for: nodes,

@@ -1,8 +1,6 @@
 import GrepvineDistCore
 import Testing
 
-@testable import GrepvineQueries
-
 @Suite("Grep hits that exceed a frame")
 struct OversizedHitTests {
     /// Returns a hit with `count` lines of `length` bytes, of which the middle one matches.
@@ -18,11 +16,12 @@ struct OversizedHitTests {
 
     @Test(
         "a single match is kept when its context or its own line is too large",
-        arguments: zip([25, 1], [1 << 20, 20 << 20]))
+        arguments: zip([25, 1], [100, 2000]))
     func singleMatch(lines: Int, length: Int) {
-        var hit = Self.hit(lines: lines, length: length)
-        hit.truncateToFrame()
-        let (fits, numbers) = (!hit.exceedsFrame, hit.lines.map(\.number))
+        var hits = HitList([Self.hit(lines: lines, length: length)])
+        let isTruncated = hits.truncateLast(to: 1000)
+        let hit = hits[0]
+        let (fits, numbers) = (isTruncated && hits.bytes.count <= 1000, hit.lines.map(\.number))
         let matches = hit.lines.flatMap(\.matches)
         #expect(fits)
         #expect(numbers == [lines / 2 + 1])

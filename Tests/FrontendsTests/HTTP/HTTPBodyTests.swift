@@ -147,16 +147,15 @@ struct HTTPBodyTests {
         #expect(TestHTTPResponse(http.send("bc")).body == "abc" && !http.awaitsClient)
     }
 
-    @Test("buffered bodies share a limit, and a disconnect frees their memory")
-    func sharedLimit() {
+    @Test("buffered bodies are counted, and a disconnect frees their memory")
+    func countedBodies() {
         let test = TestNode()
-        test.node.context.metrics.http.bufferedBytes = HTTPCall.maxBufferedBytes - 5
         let request = Self.head("PUT /e", "Content-Length: 4") + "abcd".utf8
         let first = Self.client(test)
         #expect(first.send(request.dropLast()) == "")
-        #expect(TestHTTPResponse(Self.client(test).send(request)).status == 503)
+        #expect(test.metrics.http.bufferedBytes == 3)
         first.close()
         #expect(TestHTTPResponse(Self.client(test).send(request)).body == "abcd")
-        #expect(test.node.metrics.http.bufferedBytes == HTTPCall.maxBufferedBytes - 5)
+        #expect(test.node.metrics.http.bufferedBytes == 0)
     }
 }

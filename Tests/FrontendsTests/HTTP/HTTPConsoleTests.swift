@@ -75,8 +75,7 @@ struct HTTPConsoleTests {
         let counts = try #require(
             body.firstMatch(of: /"uptimeMilliseconds":(\d+),"reads":2,"writes":1,"greps":3/))
         #expect(Int(counts.1) ?? 0 >= 500)
-        // Only reports to other members have the counters.
-        #expect(http.test.node.health.activity == nil)
+        #expect(body.contains(#""memoryUse":{"resident":0,"store":"#))
     }
 
     @Test("the topology lists the owners of the partitions only on request")

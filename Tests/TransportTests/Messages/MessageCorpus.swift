@@ -124,7 +124,9 @@ enum MessageCorpus {
         let set = GrepvineChange(
             key: "k", version: version, kind: .set, contentType: .json,
             expiry: WallTime(milliseconds: 9), value: [])
-        var events: [ChangeEvent] = [.change(set), .hit(hits[1]), .flush(version), .endOfExisting]
+        var events: [ChangeEvent] = [
+            .change(set), .hit(PackedHit(0, of: [hits[1]])), .flush(version), .endOfExisting,
+        ]
         for kind in GrepvineChange.Kind.allCases {
             events.append(.change(GrepvineChange(key: "k", version: version, kind: kind)))
         }
@@ -232,6 +234,7 @@ enum MessageCorpus {
         (activity.uptimeMilliseconds, activity.reads) = (1 << 35, 2)
         (activity.writes, activity.greps) = (3, 4)
         report.activity = activity
+        report.memoryUses = [MemoryUse("store", 1 << 33), MemoryUse("clients.greps", 0)]
         return report
     }()
 

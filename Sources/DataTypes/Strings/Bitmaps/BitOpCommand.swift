@@ -19,25 +19,37 @@ extension TransactionContext {
             throw CommandFailure(text: "ERR BITOP NOT must be called with a single source key.")
         }
         try transaction.prepare(arguments.rest(2).map { Key($0) })
+        try transaction.prepare(inputs: Array(arguments.rest(3)))
         var values: [[UInt8]] = []
         for key in arguments.rest(3) {
             values.append(
                 try AtomicCommand.stringValue(try transaction.value(of: key))?.bytes ?? [])
         }
         let count = values.map(\.count).max() ?? 0
-        var result = values[0] + [UInt8](repeating: 0, count: count - values[0].count)
-        if operation == "NOT" { result = result.map { ~$0 } }
+        var result = values[0]
+        result.pad(to: count)
+        if operation == "NOT" { combineBytes(&result, values[0]) { _, byte in ~byte } }
         for value in values.dropFirst() {
-            for index in result.indices {
-                let byte = index < value.count ? value[index] : 0
-                switch operation {
-                case "AND": result[index] &= byte
-                case "OR": result[index] |= byte
-                default: result[index] ^= byte
-                }
+            switch operation {
+            case "AND":
+                result.removeLast(max(0, result.count - value.count))
+                combineBytes(&result, value) { $0 & $1 }
+            case "OR": combineBytes(&result, value) { $0 | $1 }
+            default: combineBytes(&result, value) { $0 ^ $1 }
             }
         }
+        result.pad(to: count)
         try transaction.set(try arguments[2], to: result.isEmpty ? nil : StoredValue(result))
         return .count(result.count)
+    }
+
+    /// Combines the bytes that both strings have, in a loop that the compiler vectorises.
+    @inline(__always)
+    private static func combineBytes(
+        _ result: inout [UInt8], _ value: [UInt8], _ operation: (UInt8, UInt8) -> UInt8
+    ) {
+        for index in 0..<min(result.count, value.count) {
+            result[index] = operation(result[index], value[index])
+        }
     }
 }

@@ -215,6 +215,15 @@ private struct BitFieldType {
     private var mask: UInt64 { UInt64.max >> UInt64(64 - width) }
 }
 
+extension [UInt8] {
+    /// Appends zero bytes up to a length. A new string is allocated only once.
+    mutating func pad(to length: Int) {
+        guard length > count else { return }
+        let zeros = [UInt8](repeating: 0, count: length - count)
+        if isEmpty { self = zeros } else { self += zeros }
+    }
+}
+
 /// A byte string addressed by bit offset, most significant bit first.
 struct Bitmap {
     private(set) var bytes: [UInt8]
@@ -234,8 +243,7 @@ struct Bitmap {
 
     /// Writes the lowest `width` bits of `number`, growing the string with zero bytes if needed.
     mutating func write(_ number: UInt64, at offset: Int, width: Int) {
-        let missing = (offset + width + 7) / 8 - bytes.count
-        if missing > 0 { bytes += [UInt8](repeating: 0, count: missing) }
+        bytes.pad(to: (offset + width + 7) / 8)
         for bit in offset..<offset + width {
             let mask = UInt8(1) << UInt8(7 - bit % 8)
             let isSet = number >> UInt64(offset + width - 1 - bit) & 1 == 1
@@ -246,10 +254,17 @@ struct Bitmap {
     func countSetBits(in range: Range<Int>) -> Int {
         let head = range.lowerBound..<min(range.upperBound, (range.lowerBound + 7) / 8 * 8)
         let tail = max(head.upperBound, range.upperBound / 8 * 8)..<range.upperBound
-        return bytes[head.upperBound / 8..<tail.lowerBound / 8].reduce(0) {
-            $0 + $1.nonzeroBitCount
+        var count = (Array(head) + Array(tail)).count { read($0, width: 1) == 1 }
+        var (index, end) = (head.upperBound / 8, tail.lowerBound / 8)
+        while (end - index) % 8 != 0 {
+            end -= 1
+            count += bytes[end].nonzeroBitCount
         }
-            + (Array(head) + Array(tail)).count { read($0, width: 1) == 1 }
+        while index < end {
+            unsafe count &+= bytes.span.bytes.loadUInt64(index).nonzeroBitCount
+            index += 8
+        }
+        return count
     }
 
     func first(_ bit: UInt64, in range: Range<Int>) -> Int? {

@@ -203,7 +203,8 @@ extension TransactionContext {
     private static func merged(
         _ transaction: inout TransactionContext, _ keys: ArraySlice<[UInt8]>
     ) throws(CommandFailure) -> HyperLogLog {
-        try transaction.prepare(keys.map { Key($0) })
+        // A sparse HyperLogLog is short, but all of its registers are merged.
+        try transaction.prepare(inputs: Array(keys), minCount: 64)
         var sum = HyperLogLog()
         for key in keys {
             if let other = try AtomicCommand.hyperLogLog(try transaction.value(of: key)) {

@@ -32,7 +32,7 @@ package struct ChangeQuery: Hashable, Sendable {
 package enum ChangeEvent: Hashable, Sendable {
     case change(GrepvineChange)
     /// A version of a document that matches the followed grep.
-    case hit(GrepHit)
+    case hit(PackedHit)
     /// FLUSHALL removed every key whose version is at most this one.
     case flush(Version)
     case gap(GrepvineGap)

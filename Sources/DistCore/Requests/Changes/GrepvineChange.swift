@@ -24,6 +24,8 @@ public struct GrepvineChange: Hashable, Sendable {
     /// The new value, if the query has `includesValues`. It is nil for a Redis collection, and for
     /// a value that was evicted before it was read from the feed.
     public var value: [UInt8]?
+    /// Whether the value is valid UTF-8, if the node has checked that once for all its readers.
+    package var isText: Bool?
 
     package init(
         key: GrepvineKey, version: GrepvineVersion, kind: Kind,

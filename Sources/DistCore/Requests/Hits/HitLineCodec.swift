@@ -7,30 +7,13 @@
 /// line matches; bit 1: a line feed follows). Then come, for each match, its distance from the end
 /// of the previous match and its length.
 package enum HitLineCodec {
-    /// Returns the encoded size of `lines`, in bytes.
-    package static func size(of lines: [DocumentHit.Line]) -> Int {
-        lines.reduce(0) { sum, line in
-            let numbers = [line.number, line.offset, line.bytes.count, line.matches.count << 2]
-            var (size, end) = (line.bytes.count + numbers.reduce(0) { $0 + Self.size(of: $1) }, 0)
-            for match in line.matches {
-                size += Self.size(of: match.lowerBound - end) + Self.size(of: match.count)
-                end = match.upperBound
-            }
-            return sum + size
-        }
-    }
-
-    private static func size(of number: Int) -> Int {
-        max(1, (Int.bitWidth - number.leadingZeroBitCount + 6) / 7)
-    }
-
     package static func encode(_ lines: [DocumentHit.Line]) -> [UInt8] {
         var block: [UInt8] = []
         for line in lines {
             unsafe line.bytes.withUnsafeBytes {
                 unsafe append(
                     number: line.number, offset: line.offset, text: $0, isMatch: line.isMatch,
-                    matches: line.matches, hasLineFeed: line.hasLineFeed, to: &block)
+                    matches: PackedMatches(line.matches), hasLineFeed: line.hasLineFeed, to: &block)
             }
         }
         return block
@@ -39,18 +22,13 @@ package enum HitLineCodec {
     /// Appends one line to a block.
     package static func append(
         number: Int, offset: Int, text: UnsafeRawBufferPointer, isMatch: Bool,
-        matches: [Range<Int>], hasLineFeed: Bool, to block: inout [UInt8]
+        matches: PackedMatches, hasLineFeed: Bool, to block: inout [UInt8]
     ) {
         block.append(varint: number)
         block.append(varint: offset)
         block.append(varint: text.count)
         block.append(varint: matches.count << 2 | (isMatch ? 1 : 0) | (hasLineFeed ? 2 : 0))
-        var end = 0
-        for match in matches {
-            block.append(varint: match.lowerBound - end)
-            block.append(varint: match.count)
-            end = match.upperBound
-        }
+        block.append(contentsOf: matches.bytes)
         unsafe block.append(raw: text)
     }
 

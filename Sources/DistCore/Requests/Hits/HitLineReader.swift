@@ -14,7 +14,7 @@
     /// The match ranges of a line. They are ascending, disjoint and within the text.
     package struct Matches: Sequence, IteratorProtocol {
         fileprivate var reader: VarintReader
-        fileprivate var remaining: Int
+        fileprivate(set) var remaining: Int
         fileprivate let textLength: Int
         fileprivate var end = 0
 

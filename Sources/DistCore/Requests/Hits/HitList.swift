@@ -75,6 +75,9 @@ package struct HitList: Hashable, Sendable {
     /// The approximate size of all hits in a reply, in bytes.
     package private(set) var size = 0
 
+    /// The memory that the hits occupy, in bytes.
+    package var memory: Int { bytes.count + entries.count * MemoryLayout<Entry>.stride }
+
     package init() {}
 
     package init(_ hits: [DocumentHit]) {
@@ -132,12 +135,17 @@ package struct HitList: Hashable, Sendable {
         let totals = Totals(
             matchingLines: hit.matchingLines, matches: hit.matches, binaryOffset: hit.binaryOffset,
             encodings: hit.encodings)
-        let isValid = unsafe HitLineCodec.encode(hit.lines).withUnsafeBytes { lines in
-            unsafe hit.key.bytes.withUnsafeBytes {
-                unsafe append(key: $0, version: hit.version, totals, lines: lines)
+        append(hit.key, version: hit.version, totals, block: HitLineCodec.encode(hit.lines))
+    }
+
+    /// Appends a hit whose lines are a valid block of `HitLineCodec`.
+    package mutating func append(_ key: Key, version: Version, _ totals: Totals, block: [UInt8]) {
+        let isValid = unsafe block.withUnsafeBytes { lines in
+            unsafe key.bytes.withUnsafeBytes {
+                unsafe append(key: $0, version: version, totals, lines: lines)
             }
         }
-        precondition(isValid, "the matches of \(hit.key) overlap or lie outside their lines")
+        precondition(isValid, "the matches of \(key) overlap or lie outside their lines")
     }
 
     /// Appends a copy of a hit of another list.
@@ -152,15 +160,15 @@ package struct HitList: Hashable, Sendable {
         size += entry.size
     }
 
+    /// Removes the last hit, and frees its memory if it is large.
     package mutating func removeLast() {
         let entry = entries.removeLast()
-        bytes.removeLast(bytes.count - entry.start)
+        if entry.blockLength > 64 << 10 {
+            bytes = Array(bytes[..<entry.start])
+        } else {
+            bytes.removeLast(bytes.count - entry.start)
+        }
         size -= entry.size
-    }
-
-    package mutating func replaceLast(with hit: DocumentHit) {
-        removeLast()
-        append(hit)
     }
 
     package func key(at index: Int) -> Key {

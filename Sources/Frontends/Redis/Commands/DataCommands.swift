@@ -56,7 +56,15 @@ enum DataCommands {
         guard !definition.isWrite else { return { write($0, $1, node: &$2, output: $3) } }
         let withoutArguments = AtomicCommand(definition.name)
         let readsElements = elementReadCommands.contains(definition.name)
+        let mayRepeat = repeatingCommands.contains(definition.name)
         return { client, arguments, node, output in
+            if mayRepeat, hasInflatedReply(definition.name, arguments, node: &node) {
+                let transaction = Transaction(.command(arguments.map { Array($0) }))
+                return client.submit(
+                    PendingCommand(
+                        .transaction(transaction), .commandReply, requestCount: 1, isBarrier: true),
+                    arguments, node: &node, output: output)
+            }
             let command =
                 arguments.count == 2
                 ? withoutArguments : AtomicCommand(named: withoutArguments.arguments[0], arguments)
@@ -70,6 +78,28 @@ enum DataCommands {
                     .readCommand(command, of: Key(Array(arguments[1]))), requestCount: 1),
                 arguments, node: &node, output: output)
         }
+    }
+
+    private static let repeatingCommands = ["hmget", "srandmember", "hrandfield", "zrandmember"]
+    /// How often an ordinary read may repeat elements.
+    static let maxRepeats = 8
+
+    /// Returns whether a reply may be far larger than the value, for which a read reserves memory.
+    /// The command then runs as a transaction, whose reply is measured before it is encoded.
+    private static func hasInflatedReply(
+        _ name: String, _ arguments: RESPArguments, node: inout Node
+    ) -> Bool {
+        var repeats = arguments.count - 2
+        if name != "hmget", repeats > 0 {
+            repeats = -Int(max(Int64(decimal: Array(arguments[2])) ?? 0, -(1 << 20)))
+        }
+        guard repeats > maxRepeats else { return false }
+        let key = Key(Array(arguments[1]))
+        let length = node.replica.valueLength(of: key, Partition(of: key))
+        let size = max(length, node.expectedBytes(arguments[1]))
+        guard repeats * (size + 64) > ConnectionBudget.allowance else { return false }
+        return name != "hmget"
+            || repeats - Set(arguments.dropFirst(2).map { Array($0) }).count > maxRepeats
     }
 
     /// Runs a write of one key as an atomic command.

@@ -14,7 +14,7 @@ enum KeyspaceCommands {
             countKeys($0, $1, node: &$2, output: $3)
         },
         RESPCommandSpec("keys", 2, "generic", "Returns all key names that match a pattern.") {
-            listKeys($0, $1, node: &$2, output: $3)
+            listKeys($0, $1, node: &$2, output: &$3)
         },
         RESPCommandSpec("randomkey", 1, "generic", "Returns a random key name.") {
             randomKey($0, $1, node: &$2, output: $3)
@@ -54,10 +54,13 @@ enum KeyspaceCommands {
     /// Implements KEYS.
     private static func listKeys(
         _ client: RedisCommandContext, _ arguments: RESPArguments, node: inout Node,
-        output: borrowing IOBuffer
+        output: inout IOBuffer
     ) {
         var filter = client.keyFilter(for: arguments)
         filter.pattern = Array(arguments[1])
+        if let text = filter.pattern.flatMap(RedisGlob.lengthError) {
+            return client.reply(&output) { $0.appendError(text) }
+        }
         start(
             client, KeyScan(format: .allKeys, filter: filter, scansAll: true), arguments,
             node: &node,
@@ -85,6 +88,9 @@ enum KeyspaceCommands {
     ) {
         do throws(RESPArgumentError) {
             var options = try ScanOptions.parse(arguments)
+            if let text = options.filter.pattern.flatMap(RedisGlob.lengthError) {
+                throw RESPArgumentError(text: text)
+            }
             options.filter.database = client.state.database
             options.filter.scope = client.scope(of: arguments)
             // The keys of a scoped page are filtered while they are collected.

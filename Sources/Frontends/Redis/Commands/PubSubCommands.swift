@@ -60,11 +60,13 @@ enum PubSubCommands {
             return client.reply(&output) { $0.appendError(error) }
         }
         for name in arguments.dropFirst() {
-            guard node.pubSub.subscriptions.hasRoom(for: Array(name), of: client.id) else {
+            guard arguments.count <= 2 * Subscriptions.maxPerClient,
+                node.pubSub.subscriptions.hasRoom(for: Array(name), of: client.id)
+            else {
                 return client.reply(&output) { $0.appendError("ERR too many subscriptions") }
             }
             node.subscribe(client.id, to: kind, Array(name))
-            client.state.isSubscribed = true
+            client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
             confirm(client, kind, "subscribe", Array(name), node, &output)
         }
     }
@@ -83,7 +85,7 @@ enum PubSubCommands {
             confirm(client, kind, "unsubscribe", name, node, &output)
         }
         if names.isEmpty { confirm(client, kind, "unsubscribe", nil, node, &output) }
-        client.state.isSubscribed = node.pubSub.subscriptions.count(of: client.id) > 0
+        client.state.subscribedBytes = node.pubSub.subscriptions.footprint(of: client.id)
     }
 
     /// Implements PUBLISH and SPUBLISH. The message is sent once the client's earlier commands have

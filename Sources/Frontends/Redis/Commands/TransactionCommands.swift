@@ -61,14 +61,14 @@ enum TransactionCommands {
         }
         let argv = arguments.map { Array($0) }
         let size = argv.reduce(0) { $0 + $1.count + 16 }
-        guard (client.state.multiState?.bytes ?? 0) + size <= RedisConnection.maxInputSize else {
+        let limit = node.context.limits.maxCommandSize
+        guard (client.state.multiState?.bytes ?? 0) + size <= limit else {
             return rejectAndAbort(
-                client,
-                "ERR transaction exceeds the limit of \(RedisConnection.maxInputSize) bytes",
-                &output)
+                client, "ERR transaction exceeds the limit of \(limit) bytes", &output)
         }
         client.state.multiState?.commands.append(argv)
         client.state.multiState?.bytes += size
+        client.state.multiState?.footprint += size + 40 * (argv.count + 1)
         if let database = Transaction.selectedDatabase(argv) {
             client.state.multiState?.database = database
         }
@@ -184,6 +184,7 @@ enum TransactionCommands {
     /// Returns the key and the atomic commands if all queued commands operate on the same single
     /// key, otherwise nil.
     private static func singleKeyCommands(of multiState: MultiState) -> (Key, [AtomicCommand])? {
+        guard multiState.commands.count <= maxSingleKeyCommands else { return nil }
         var key: [UInt8]?
         var atomicCommands: [AtomicCommand] = []
         for command in multiState.commands {
@@ -194,11 +195,17 @@ enum TransactionCommands {
             key = command[1]
             atomicCommands.append(AtomicCommand([Array(name.utf8)] + command[2...]))
         }
-        let reads = atomicCommands.count { !$0.mayWrite || $0.name.hasSuffix("getex") }
+        let readers = atomicCommands.filter {
+            !$0.mayWrite || ["getex", "hgetex", "getset"].contains($0.name)
+        }
+        var reads = 0
+        for reader in readers { reads += reader.name == "hmget" ? reader.arguments.count - 1 : 1 }
         return reads <= maxSingleKeyReads ? key.map { (Key($0), atomicCommands) } : nil
     }
 
-    /// A block that can return its key's value more often runs as a transaction, whose reply is
-    /// limited to `ExecPlan.maxReplySize`.
-    private static let maxSingleKeyReads = 32
+    /// A block that can return its key's value more often runs as a transaction, whose reply need
+    /// not fit into a frame.
+    private static let maxSingleKeyReads = 2
+    /// A longer block runs as a transaction, which has a time limit.
+    private static let maxSingleKeyCommands = 32
 }

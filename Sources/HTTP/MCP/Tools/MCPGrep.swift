@@ -53,12 +53,6 @@ struct MCPGrep: MCPToolRun {
         let count: Int
         let encodings: GrepEncodings
         let lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)]
-
-        init(_ hit: GrepHit) {
-            (key, version) = (MCPKeyText.encoded(hit.key.bytes), hit.version)
-            (count, encodings) = (hit.matchingLines, hit.encodings)
-            lines = hit.lines.map { ($0.number, $0.isMatch, MCPExcerpt(of: $0)) }
-        }
     }
 
     private var query: GrepQuery
@@ -105,7 +99,7 @@ struct MCPGrep: MCPToolRun {
             return finish(GrepCursor.text(at: position, of: query, cluster: topology.clusterID))
         }
         guard case .hits(let batch) = response else { throw Failure(unexpected: response) }
-        for index in batch.hits.indices where !isFull { add(batch.hits[index]) }
+        for index in batch.hits.indices where !isFull { add(index, of: batch.hits) }
         guard let last = batch.summary else {
             let stream = batch.stream
             return .send(isFull ? .grepCancel(stream: stream) : .grepNext(stream: stream))
@@ -115,23 +109,33 @@ struct MCPGrep: MCPToolRun {
     }
 
     /// Adds a hit if it fits. Of the first hit, at least one matching line is always added.
-    private mutating func add(_ hit: GrepHit) {
-        var (hit, lastLine, matches) = (hit, 0, 0)
-        room -= hit.key.bytes.count + 2 * MCPResult.itemOverhead
-        for line in hit.lines where room >= 0 {
-            room -= MCPExcerpt(of: line).text.utf8.count + MCPResult.itemOverhead
-            if line.isMatch, room >= 0 { matches += 1 }
+    private mutating func add(_ index: Int, of hits: HitList) {
+        let (key, hit) = (hits.key(at: index), hits.entries[index])
+        var lines: [(number: Int, isMatch: Bool, excerpt: MCPExcerpt)] = []
+        var lastMatch = 0
+        room -= key.bytes.count + 2 * MCPResult.itemOverhead
+        hits.bytes.withUnsafeBytes { bytes in
+            var reader = HitLineReader(hit.lines(in: bytes))
+            while let line = reader.next() {
+                var matches = line.matches
+                let excerpt = MCPExcerpt(Array(line.text), around: matches.next()?.lowerBound ?? 0)
+                room -= excerpt.text.utf8.count + MCPResult.itemOverhead
+                let isTrailing = !line.isMatch && line.number - lastMatch <= query.contextAfter
+                guard room >= 0 || lastMatch == 0 || isTrailing else { break }
+                if line.isMatch { lastMatch = line.number }
+                lines.append((line.number, line.isMatch, excerpt))
+            }
         }
-        if room < 0, !documents.isEmpty {
-            isFull = true
-            return
+        isFull = room < 0 && !(documents.isEmpty && lines.isEmpty)
+        if isFull {
+            guard documents.isEmpty else { return }
+            lines.removeAll { $0.number - lastMatch > query.contextAfter }
         }
-        if room < 0, !hit.lines.isEmpty {
-            isFull = true
-            lastLine = hit.keepFirst(max(1, matches), after: query.contextAfter)
-        }
-        documents.append(Document(hit))
-        position = GrepPosition(key: hit.key, line: lastLine)
+        documents.append(
+            Document(
+                key: MCPKeyText.encoded(key.bytes), version: hit.version,
+                count: hit.totals.matchingLines, encodings: hit.totals.encodings, lines: lines))
+        position = GrepPosition(key: key, line: isFull ? lastMatch : 0)
     }
 
     private func finish(_ cursor: String?) -> MCPToolStep {

@@ -28,7 +28,7 @@ extension ChangeStream {
         if case .hits(let batch) = response {
             if phase == .existing { enqueue(batch.hits) } else { resolveUnsearched(batch.hits) }
         }
-        guard let outcome else { return }
+        guard let outcome else { return deliverLargeHit() }
         search = nil
         switch outcome {
         case .failed(let error): failure = error
@@ -36,9 +36,19 @@ extension ChangeStream {
             if missing > 0 { reportUnsearched(missing, &context) }
             if phase == .existing { return finishExisting(&context) }
             for candidate in window where candidate.stage == .needsSearch {
+                guard candidate.discardedBytes.take() == nil else { continue }
                 candidate.stage = candidate.hit == nil ? .dropped : .ready
             }
         }
+    }
+
+    /// Ends the search if the next event is a large hit, whose memory the grep might wait for.
+    private func deliverLargeHit() {
+        guard let first = window.first(where: { $0.stage == .needsSearch }), let hit = first.hit,
+            hit.size >= MemoryBudget.largeSize, !hit.totals.encodings.isUnreadable
+        else { return }
+        first.stage = .ready
+        cancelSearch()
     }
 
     func cancelSearch() {
@@ -58,15 +68,15 @@ extension ChangeStream {
     }
 
     private func requestHits(in topology: Topology, _ context: borrowing NodeContext) {
-        guard let id = search?.id,
+        guard mayFetch(context), let id = search?.id,
             let request = search?.nextRequest(cluster: topology.clusterID, now: context.now.instant)
         else { return }
         actions.append(.grep(request, id: id))
     }
 
     private func enqueue(_ hits: HitList) {
-        for hit in hits {
-            let candidate = FeedCandidate(hit, from: nil)
+        for index in hits.indices {
+            let candidate = FeedCandidate(PackedHit(index, of: hits), from: nil)
             if query.grep == nil { candidate.hit = nil }
             queue.append(.candidate(candidate))
         }
@@ -74,12 +84,18 @@ extension ChangeStream {
 
     private func resolveUnsearched(_ hits: HitList) {
         let waiting = Dictionary(grouping: window.filter { $0.stage == .needsSearch }, by: \.key)
+        let first = window.first { $0.stage == .needsSearch }
         for index in hits.indices {
             for candidate in waiting[hits.key(at: index)] ?? []
             where hits.entries[index].version >= candidate.state.version {
-                (candidate.hit, candidate.state.version) = (
-                    hits[index], hits.entries[index].version
-                )
+                let hit = PackedHit(index, of: hits)
+                // A hit without room is left to the next search.
+                let fits =
+                    candidate === first || reads.reservedBytes + hit.size < MemoryBudget.largeSize
+                candidate.discardedBytes = fits ? nil : hit.size
+                guard fits else { continue }
+                (candidate.hit, candidate.state.version) = (hit, hit.version)
+                reads.setReservation(hit.size, of: candidate)
             }
         }
     }

@@ -27,12 +27,33 @@ extension ChangeStream {
     }
 
     func requestBatches(_ context: inout NodeContext) {
+        // A short entry takes several times its size once it is queued.
+        let share = context.budget.isShort ? 0 : fairShare / 16 / max(1, sources.count)
+        let freeBytes = min(max(share, 2 << 10), 1 << 20)
+        reserveNextEntry(above: freeBytes, &context)
         for index in sources.indices where !isStarting || sources[index].progress == nil {
             sources[index].requestBatch(
                 JournalSubscribeMessage(
                     filter: ChangeFilter(query), start: isStarting ? .head : .oldest),
-                slot: slot, &context)
+                slot: slot, freeBytes: freeBytes, &context)
         }
+    }
+
+    /// Reserves memory for the large entry that was announced first. One is fetched at a time.
+    private func reserveNextEntry(above freeBytes: Int, _ context: inout NodeContext) {
+        var large: [Int] = []
+        for index in sources.indices where sources[index].next.bytes > 0 {
+            guard context.isReachable(sources[index].node) else {
+                sources[index].unsubscribe(&context)
+                continue
+            }
+            if sources[index].reservedBytes > 0 { return }
+            if sources[index].next.bytes > freeBytes { large.append(index) }
+        }
+        guard let index = large.min(by: { sources[$0].next.since < sources[$1].next.since })
+        else { return }
+        let bytes = sources[index].next.bytes
+        if reserve(bytes, mayWait: true, &context) { sources[index].reservedBytes = bytes }
     }
 
     package func receive(
@@ -43,7 +64,7 @@ extension ChangeStream {
         else { return }
         switch batch.status {
         case .open:
-            guard sources[index].accept(batch) else { return }
+            guard sources[index].accept(batch, at: context.now.instant) else { return }
             let clock = HybridTimestamp(rawValue: envelope.header.clock)
             queue.append(batch, from: envelope.sender, clock: clock)
         case .closed: sources[index].unsubscribe(&context)

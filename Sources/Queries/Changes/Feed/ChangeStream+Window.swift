@@ -13,13 +13,15 @@ extension ChangeStream {
     var countsExpiry: Bool { query.includesExpiries }
 
     /// Moves items from the queue to the output, until one is undecided or the output is full.
-    func drainQueue(in topology: Topology, _ context: inout NodeContext) {
+    func drainQueue(
+        in topology: Topology, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         repeat {
             finishInspection(in: topology, &context)
             while let item = queue.first, take(item, in: topology, &context) { queue.removeFirst() }
         } while window.isEmpty && openWindow(in: topology, &context)
         guard inspection == nil, !window.isEmpty else { return }
-        requestReads(&context)
+        requestReads(&context, replica)
         if phase == .following { searchUnsearched(in: topology, &context) }
     }
 
@@ -121,8 +123,8 @@ extension ChangeStream {
                 guard !isOutputFull else { return false }
                 deliver(candidate, &context)
             }
-            reads.heldBytes -= candidate.value?.count ?? 0
-            (candidate.value, candidate.hit) = (nil, nil)
+            reads.discardValue(of: candidate)
+            candidate.hit = nil
             window = window.count > 1 ? window.dropFirst() : []
         }
         if let index, let place = item.place { sources[index].pass(to: place) }
@@ -139,11 +141,16 @@ extension ChangeStream {
         }
         outputBytes += candidate.size
         // No other owner could read the value either. The stream's own greps report it as they end.
-        if let hit = candidate.hit, hit.encodings.isUnreadable {
+        if let hit = candidate.hit, hit.totals.encodings.isUnreadable {
             if candidate.source != nil, !candidate.isUnsearched { reportUnsearched(1, &context) }
-            if hit.matchingLines == 0 { return }
+            if hit.totals.matchingLines == 0 { return }
         }
-        let hit = candidate.hit.map(ChangeEvent.hit)
-        emit(hit ?? .change(candidate.change(includesExpiries: countsExpiry)), &context)
+        if let hit = candidate.hit { return emit(.hit(hit), &context) }
+        var change = candidate.change(includesExpiries: countsExpiry)
+        if let payload = candidate.payload {
+            payloads.append(payload)
+            if isStreamed { change.isText = payload.isText }
+        }
+        emit(.change(change), &context)
     }
 }

@@ -25,6 +25,8 @@ package final class ChangeStream {
     var isScheduled = false
     /// The requests for other components, which the coordinator takes after each step.
     var actions: [FeedAction] = []
+    /// The limit of the `MemoryBudget`, divided by the number of the node's streams.
+    var fairShare = 0
 
     // The reader's progress.
     /// The sources, sorted by node.
@@ -47,12 +49,17 @@ package final class ChangeStream {
     // The reader.
     var output: [ChangeEvent] = []
     var outputBytes = 0
+    /// The shared values of `output`.
+    var payloads: [SharedPayloads.Payload] = []
+    /// The memory of the last batch, while the stream still counts it.
+    var sent: (bytes: Int, payloads: [SharedPayloads.Payload]) = (0, [])
     /// Whether the reader has, or finds in `output`, everything that precedes the journals.
     var hasCursor: Bool
     /// The failure with which the next poll is answered, after which the stream is closed.
     var failure: Failure?
-    /// False if the front end detects a reader that has stopped, and closes the stream itself.
-    var expiresWhenIdle = true
+    /// Whether the front end encodes each batch in parts while its reader reads, and itself closes
+    /// the stream of a reader that has stopped.
+    var isStreamed = false
     private var poll: (request: RequestID, due: Instant)?
     private var lastReply: (at: Instant, isCaughtUp: Bool, missingPartitions: Int)
 
@@ -83,21 +90,26 @@ package final class ChangeStream {
         output.count >= query.maxBatchEvents || outputBytes >= query.maxBatchBytes
     }
 
+    var isPolled: Bool { poll != nil }
+
+    func idleTime(at now: Instant) -> Duration { isPolled ? .zero : now - lastReply.at }
+
     func isIdle(_ context: borrowing NodeContext) -> Bool {
-        expiresWhenIdle && poll == nil
-            && context.now.instant - lastReply.at >= context.timeouts.idleStream
+        !isStreamed && idleTime(at: context.now.instant) >= context.timeouts.idleStream
     }
 
     /// Registers the reader's request for the next batch. An earlier one is answered first.
     func beginPoll(_ request: RequestID, _ context: inout NodeContext) {
         reply(&context)
         poll = (request, context.now.instant + Self.pollTime)
+        releaseSentBatch(&context)
     }
 
     /// Does all the work that is possible now. Returns false if the stream has ended.
-    func step(_ context: inout NodeContext) -> Bool {
+    func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica) -> Bool {
         guard let topology = context.topology else { return true }
-        if failure == nil { advance(in: topology, &context) }
+        if failure == nil { advance(in: topology, &context, replica) }
+        countMemory(&context)
         guard let poll else { return true }
         if let failure {
             self.poll = nil
@@ -118,13 +130,19 @@ package final class ChangeStream {
         reply(&context)
         for index in sources.indices { sources[index].unsubscribe(&context) }
         cancelSearch()
+        reopenWindow()
+        (payloads, sent) = ([], (0, []))
+        context.budget.release(holder)
+        context.budget.countSharedPayloads()
     }
 
-    private func advance(in topology: Topology, _ context: inout NodeContext) {
+    private func advance(
+        in topology: Topology, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
         reads.hasNewRequests = false
         addMembers(of: topology)
         for index in sources.indices { sources[index].checkTimeout(&context) }
-        drainQueue(in: topology, &context)
+        drainQueue(in: topology, &context, replica)
         if isStarting {
             requestBatches(&context)
             guard fixStart(&context) else { return }
@@ -165,7 +183,8 @@ package final class ChangeStream {
             stream: id, events: output,
             cursor: hasCursor && !isStarting ? cursor.encoded(cluster: topology.clusterID) : nil,
             isCaughtUp: isCaughtUp(context), missingPartitions: review.missingPartitions)
-        (output, outputBytes) = ([], 0)
+        sent = (unsharedOutputBytes, payloads)
+        (output, outputBytes, payloads) = ([], 0, [])
         lastReply = (context.now.instant, batch.isCaughtUp, batch.missingPartitions)
         context.reply(.changes(batch), to: request)
     }

@@ -17,7 +17,7 @@ struct DeliveredStates {
 
     /// The timestamp above which every delivered version is in the table.
     private var floor: HybridTimestamp
-    private let generationSize: Int
+    private var generationSize: Int
     private var current: [Fingerprint: StateRank] = [:]
     private var previous: [Fingerprint: StateRank] = [:]
 
@@ -41,10 +41,20 @@ struct DeliveredStates {
     /// Records a delivery of a state that the table does not cover.
     mutating func insert(_ rank: StateRank, of key: Fingerprint) {
         current[key] = rank
-        guard current.count >= generationSize else { return }
+        if current.count >= generationSize { rotate(keepingCapacity: true) }
+    }
+
+    /// Limits the table to about this many bytes. Owners are asked about the keys that it forgets.
+    mutating func resize(toFit bytes: Int) {
+        generationSize = Self.defaultGenerationSize
+        while generationSize > 384, generationSize * 108 > bytes { generationSize /= 2 }
+        while max(current.count, previous.count) > generationSize { rotate(keepingCapacity: false) }
+    }
+
+    private mutating func rotate(keepingCapacity: Bool) {
         floor = previous.values.reduce(floor) { max($0, $1.version.clock) }
         swap(&current, &previous)
-        current.removeAll(keepingCapacity: true)
+        current.removeAll(keepingCapacity: keepingCapacity)
     }
 }
 

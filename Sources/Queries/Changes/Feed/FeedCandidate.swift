@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineReplication
 
 /// A state of a key that a stream delivers unless the reader already has it.
 final class FeedCandidate {
@@ -23,8 +24,14 @@ final class FeedCandidate {
     /// The state that the source has reported, and the same or a later one to deliver.
     let reported: ChangedState
     var state: ChangedState
-    var hit: GrepHit?
+    var hit: PackedHit?
     var value: [UInt8]?
+    /// The shared form of a large `value`.
+    var payload: SharedPayloads.Payload?
+    /// The size of the value or hit that was discarded for lack of room.
+    var discardedBytes: Int?
+    /// The candidate's part of `FeedReads.reservedBytes`.
+    var reservedBytes = 0
     var stage = Stage.new
     var failedReads = 0
     /// Whether the candidate was dropped because no owner has its version any more.
@@ -36,19 +43,16 @@ final class FeedCandidate {
         fingerprint = DeliveredStates.Fingerprint(key)
     }
 
-    convenience init(_ hit: GrepHit, from source: NodeID?) {
+    convenience init(_ hit: PackedHit, from source: NodeID?) {
         self.init(hit.key, ChangedState(version: hit.version, kind: .set), from: source)
         self.hit = hit
     }
 
     /// The approximate size of the event in a reply, in bytes.
-    var size: Int {
-        let lines = hit?.lines.reduce(0) { $0 + 32 + $1.bytes.count + 16 * $1.matches.count }
-        return key.bytes.count + 64 + (lines ?? value?.count ?? 0)
-    }
+    var size: Int { hit?.size ?? key.bytes.count + 64 + (value?.count ?? 0) }
 
     /// Discards everything that was decided or read.
-    func reset() { (stage, state, value) = (.new, reported, nil) }
+    func reset() { (stage, state, value, payload, reservedBytes) = (.new, reported, nil, nil, 0) }
 
     /// Turns a value whose expiry time has passed into its removal.
     func expireIfDue(at now: WallTime) {

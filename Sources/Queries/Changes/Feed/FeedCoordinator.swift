@@ -34,6 +34,9 @@ package struct FeedCoordinator {
     private var scheduled: [ChangeStream] = []
     /// The requests of streams that have been closed.
     private var actions: [FeedAction] = []
+    /// The reads in flight that other streams may join, and the IDs that each of these answers.
+    private var reads: [UInt64: SharedPayloads.RecordID] = [:]
+    private var readers: [SharedPayloads.RecordID: [UInt64]] = [:]
     package private(set) var count = 0
     /// Whether `step` has anything to do.
     package private(set) var hasWork = false
@@ -61,7 +64,9 @@ package struct FeedCoordinator {
 
     package mutating func next(_ id: UInt64, _ request: RequestID, _ context: inout NodeContext) {
         guard let stream = stream(id, of: request.session) else {
-            let text = "stream of changes \(id) has ended or was not opened on this connection"
+            let text =
+                "stream of changes \(id) has ended or was not opened on this connection;"
+                + " a stream that is not read ends after a timeout, or when memory is short"
             return context.reply(.failure(Failure(.unknownStream, text)), to: request)
         }
         stream.beginPoll(request, &context)
@@ -76,7 +81,7 @@ package struct FeedCoordinator {
     }
 
     package func keepOpen(_ id: UInt64, of session: UInt64) {
-        stream(id, of: session)?.expiresWhenIdle = false
+        stream(id, of: session)?.isStreamed = true
     }
 
     package mutating func sessionClosed(_ session: UInt64, _ context: inout NodeContext) {
@@ -92,6 +97,31 @@ package struct FeedCoordinator {
         return stream
     }
 
+    /// Returns true if a stream's read must be performed, because no other stream holds the version
+    /// or is reading it.
+    package mutating func beginRead(
+        _ key: Key, atLeast version: Version, id: UInt64, _ context: inout NodeContext
+    ) -> Bool {
+        if let record = context.budget.shared.record(key, version, at: context.now.wall) {
+            finishRead(id, .value(record), &context)
+            return false
+        }
+        guard count > 1 else { return true }
+        let record = SharedPayloads.RecordID(key, version)
+        let isFirst = readers[record] == nil
+        readers[record, default: []].append(id)
+        if isFirst { reads[id] = record }
+        return isFirst
+    }
+
+    package mutating func finishRead(
+        _ id: UInt64, _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext
+    ) {
+        let record = reads.removeValue(forKey: id)
+        let ids = record.flatMap { readers.removeValue(forKey: $0) } ?? [id]
+        for id in ids { recipient(of: id)?.finishRead(id, outcome, &context) }
+    }
+
     package mutating func linkDown(_ peer: NodeID) {
         for case let stream? in slots {
             stream.handleDisconnect(from: peer)
@@ -102,17 +132,37 @@ package struct FeedCoordinator {
     /// Closes the streams that are not read, and lets the others check their deadlines and members.
     package mutating func tick(_ context: inout NodeContext) {
         for case let stream? in slots {
-            if stream.isIdle(context) { close(stream, &context) } else { schedule(stream) }
+            stream.releaseSentBatch(&context)
+            stream.delivered.resize(toFit: context.budget.limit / 2 / count)
+            let isEvicted = stream.starvesOthers(context)
+            if isEvicted {
+                context.metrics.evictedClients += 1
+                let user = context.budget.user(of: stream.session)
+                let bytes = context.budget.bytes(of: stream.holder)
+                context.log(
+                    .warning, "feed-evicted", ["user": .text(user), "bytes": .count(bytes)])
+            }
+            if isEvicted || stream.isIdle(context) {
+                close(stream, &context)
+            } else {
+                schedule(stream)
+            }
         }
     }
 
     /// Runs the scheduled streams, and returns their requests to other components.
-    package mutating func step(_ context: inout NodeContext) -> [FeedAction] {
+    package mutating func step(_ context: inout NodeContext, _ replica: borrowing LocalReplica)
+        -> [FeedAction]
+    {
         let streams = scheduled
         scheduled = []
         for stream in streams where self.stream(stream.id, of: stream.session) != nil {
-            stream.isScheduled = false
-            if stream.step(&context) { takeActions(of: stream) } else { close(stream, &context) }
+            (stream.isScheduled, stream.fairShare) = (false, context.budget.limit / count)
+            if stream.step(&context, replica) {
+                takeActions(of: stream)
+            } else {
+                close(stream, &context)
+            }
         }
         defer { (actions, hasWork) = ([], false) }
         return actions

@@ -19,15 +19,26 @@ struct FeedQueue {
         var source: NodeID?
         /// The offset in that journal after an entry.
         var place: UInt64?
+        var bytes = 0
     }
 
     private var items: [Item] = []
     private var head = 0
+    /// The memory that the items took when they arrived.
+    private(set) var bytes = 0
+
+    /// The memory of an item and its candidate, apart from the key and the hit.
+    private static let itemSize = 256
 
     var isEmpty: Bool { head == items.count }
     var first: Item? { isEmpty ? nil : items[head] }
 
-    mutating func append(_ content: Item.Content) { items.append(Item(content: content)) }
+    mutating func append(_ content: Item.Content, from node: NodeID? = nil, place: UInt64? = nil) {
+        var item = Item(content: content, source: node, place: place)
+        if case .candidate(let candidate) = content { item.bytes = Self.itemSize + candidate.size }
+        bytes += item.bytes
+        items.append(item)
+    }
 
     mutating func append(_ batch: JournalBatchMessage, from node: NodeID, clock: HybridTimestamp) {
         var header = batch
@@ -36,20 +47,21 @@ struct FeedQueue {
             items.append(Item(content: .batchStart(header, clock), source: node))
         }
         for entry in batch.entries {
-            let content = Item.Content(entry.content, from: node)
-            items.append(Item(content: content, source: node, place: entry.next))
+            append(Item.Content(entry.content, from: node), from: node, place: entry.next)
         }
         items.append(Item(content: .batchEnd(header), source: node))
     }
 
     mutating func removeFirst() {
         items[head].content = .event(.endOfExisting)
+        bytes -= items[head].bytes
         head += 1
         if isEmpty { (items, head) = ([], 0) }
     }
 
     mutating func removeAll(from node: NodeID) {
         (items, head) = (items[head...].filter { $0.source != node }, 0)
+        bytes = items.reduce(0) { $0 + $1.bytes }
     }
 
     /// Returns the first candidates, up to a hole. The position after the hole must be in the

@@ -37,6 +37,10 @@ package struct FeedSource {
     /// When the outstanding credit was sent; nil if there is none.
     private var awaitedSince: Instant?
     private var retryAt = Instant.start
+    /// The size of the next entry, if the last batch has announced it, and when that batch came.
+    private(set) var next = (bytes: 0, since: Instant.start)
+    /// The memory that the stream has reserved for that entry.
+    var reservedBytes = 0
     /// Whether a subscription has timed out, was refused or was rewound since the last batch.
     private var hasFailed = false
     /// Whether an inspection has timed out since the last batch.
@@ -53,17 +57,22 @@ package struct FeedSource {
 
     /// Subscribes or sends credit, unless a batch is outstanding. The stream's queue must be empty.
     ///
-    /// - Parameter message: The subscription to send if the reader has no position yet.
+    /// - Parameters:
+    ///   - message: The subscription to send if the reader has no position yet.
+    ///   - freeBytes: The credit that needs no reservation.
     mutating func requestBatch(
-        _ message: @autoclosure () -> JournalSubscribeMessage, slot: FeedSlot,
+        _ message: @autoclosure () -> JournalSubscribeMessage, slot: FeedSlot, freeBytes: Int,
         _ context: inout NodeContext
     ) {
         guard awaitedSince == nil, retryAt <= context.now.instant, context.isReachable(node) else {
             return
         }
+        let bytes = max(freeBytes, reservedBytes)
+        guard next.bytes <= bytes else { return }
         awaitedSince = context.now.instant
         if let subscription {
-            _ = context.send(JournalCreditMessage(batch: nextBatch), subscription, to: node)
+            let credit = JournalCreditMessage(batch: nextBatch, maxBytes: bytes)
+            _ = context.send(credit, subscription, to: node)
             return
         }
         var message = message()
@@ -74,10 +83,13 @@ package struct FeedSource {
     }
 
     /// Returns true if the batch is the one that was awaited.
-    mutating func accept(_ batch: JournalBatchMessage) -> Bool {
+    mutating func accept(_ batch: JournalBatchMessage, at now: Instant) -> Bool {
         guard awaitedSince != nil, batch.number == nextBatch else { return false }
         (awaitedSince, hasFailed, hasMissedInspection) = (nil, false, false)
         nextBatch += 1
+        // The reservation stays while the owner is still searching the document.
+        if !batch.entries.isEmpty || batch.nextBytes != next.bytes { reservedBytes = 0 }
+        next = (batch.nextBytes, now)
         return true
     }
 
@@ -100,10 +112,14 @@ package struct FeedSource {
     mutating func unsubscribe(_ context: inout NodeContext) {
         if let subscription { _ = context.send(JournalCancelMessage(), subscription, to: node) }
         (subscription, awaitedSince, retryAt) = (nil, nil, .start)
+        (next.bytes, reservedBytes) = (0, 0)
     }
 
     /// Forgets the subscription, which the node closes when the link breaks.
-    mutating func handleDisconnect() { (subscription, awaitedSince, hasFailed) = (nil, nil, false) }
+    mutating func handleDisconnect() {
+        (subscription, awaitedSince, hasFailed) = (nil, nil, false)
+        (next.bytes, reservedBytes) = (0, 0)
+    }
 }
 
 /// The reader's progress.

@@ -15,6 +15,8 @@ struct ChangeRouter {
         var scan: UInt64?
         /// The offset at which the last scan ended. Earlier entries are not queued.
         var joinedAt: UInt64 = 0
+        /// The size of the entry that did not fit into the batch that is being sent, or 0.
+        var nextBytes = 0
 
         init(_ subscription: JournalSubscription) { self.subscription = subscription }
 
@@ -111,7 +113,7 @@ struct ChangeRouter {
                 entries = read(for: reader, source.entries, &budget, replica)
                 if budget <= 0, nextTurn == nil { nextTurn = index + 1 }
             }
-            if !entries.isEmpty
+            if !entries.isEmpty || reader.nextBytes > 0
                 || subscription.needsProgress(isAtHead: isAtHead(reader), now: context.now.instant)
             {
                 send(entries, to: reader, source, &context)
@@ -146,9 +148,15 @@ struct ChangeRouter {
             if entry.kind == .flush {
                 entries.append(.init(.flush(entry.version), of: entry))
             } else if journal.isCurrent(entry, stored: replica.store.find(entry.key, entry.hash)) {
-                entries.append(
-                    .init(.change(Key(Array(entry.key)), ChangedState(entry)), of: entry))
-                (bytes, budget) = (bytes + entry.key.count, budget - Self.sendCost)
+                let change = JournalBatchMessage.Entry(
+                    .change(Key(Array(entry.key)), ChangedState(entry)), of: entry)
+                guard bytes + change.encodedSize <= subscription.creditBytes else {
+                    reader.queue.insert(entry.offset, at: reader.queue.startIndex)
+                    reader.nextBytes = change.encodedSize
+                    break
+                }
+                entries.append(change)
+                (bytes, budget) = (bytes + change.encodedSize, budget - Self.sendCost)
             }
         }
         if reader.queue.isEmpty { reader.queue = [] }
@@ -171,6 +179,7 @@ struct ChangeRouter {
         let offset = reader.queue.first ?? reader.scan ?? max(routed, reader.joinedAt)
         var batch = JournalBatchMessage(entries: entries, isAtHead: isAtHead(reader))
         batch.reached.offset = offset
+        (batch.nextBytes, reader.nextBytes) = (reader.nextBytes, 0)
         reader.subscription.awaitsStep = reader.hasBacklog
         reader.subscription.send(batch, from: source, &context)
     }

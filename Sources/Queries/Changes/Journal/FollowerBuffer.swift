@@ -9,7 +9,7 @@ final class FollowerBuffer {
     let subscription: JournalSubscription
     private let selector: DocumentSelector
     private var entries: [Entry] = []
-    private var bytes = 0
+    private(set) var bytes = 0
 
     private static let maxEntries = 2048
     private static let maxBytes = 256 << 10
@@ -19,6 +19,7 @@ final class FollowerBuffer {
     }
 
     var isEmpty: Bool { entries.isEmpty }
+    var nextBytes: Int? { entries.first?.encodedSize }
     /// The remaining capacity of the buffer, in entries and in bytes.
     var room: (entries: Int, bytes: Int) {
         (Self.maxEntries - entries.count, Self.maxBytes - bytes)
@@ -41,14 +42,17 @@ final class FollowerBuffer {
 
     /// Sends the next batch.
     ///
-    /// - Parameter position: The first entry that has not been searched.
+    /// - Parameters:
+    ///   - position: The first entry that has not been searched.
+    ///   - deferredBytes: The size of the hit at that position, or 0 if it is unknown.
     func send(
-        withEntries: Bool, searchedUpTo position: UInt64, isAtHead: Bool,
+        withEntries: Bool, searchedUpTo position: UInt64, deferredBytes: Int, isAtHead: Bool,
         _ source: ActiveJournal, _ context: inout NodeContext
     ) {
         var (count, size) = (0, 0)
         while withEntries, count < min(entries.count, subscription.maxEntries),
-            size < subscription.maxBytes
+            size < subscription.maxBytes,
+            size + entries[count].encodedSize <= subscription.creditBytes
         {
             (count, size) = (count + 1, size + entries[count].encodedSize)
         }
@@ -62,7 +66,8 @@ final class FollowerBuffer {
         bytes -= size
         batch.reached.offset = entries.first.map { $0.next - 1 } ?? position
         batch.isAtHead = isAtHead && entries.isEmpty
-        subscription.awaitsStep = !entries.isEmpty
+        batch.nextBytes = nextBytes ?? deferredBytes
+        subscription.awaitsStep = batch.nextBytes > 0
         subscription.send(batch, from: source, &context)
     }
 }

@@ -33,8 +33,12 @@ struct FollowerScheduler {
         var isPending = false
         /// Whether a batch may be due.
         var needsService = true
+        /// The size of the hit at `position` for which the last task had no room, or 0.
+        var deferredBytes = 0
+        /// Whether that document is not searched again yet, for lack of credit for its hit.
+        var awaitsCredit = false
 
-        var isFull: Bool { room.entries <= 0 || room.bytes <= 0 }
+        var isFull: Bool { room.entries <= 0 || room.bytes <= 0 || awaitsCredit }
 
         func isReady(at offsets: Range<UInt64>) -> Bool {
             !isInTask && !isFull && offsets.contains(position)
@@ -70,6 +74,7 @@ struct FollowerScheduler {
     private(set) var hasBacklog = false
 
     var count: Int { followers.count }
+    var bufferedBytes: Int { buffers.reduce(0) { $0 + $1.bytes } }
 
     /// Adds a subscription and sends its first batch.
     mutating func add(
@@ -145,6 +150,7 @@ extension FollowerScheduler {
         let end = fill(&match, &task, from: start, journal, context, replica)
         (task.end, task.reachesHead) = (end, end == journal.head)
         if !task.reachesHead { hasBacklog = true }
+        let share = context.budget.limit / 16 / followers.count
         for index in followers.indices where followers[index].isReady(at: start..<end) {
             let follower = followers[index]
             guard forUpToDate || task.reachesHead || !follower.isUpToDate else { continue }
@@ -153,10 +159,13 @@ extension FollowerScheduler {
                 finish(task, of: index)
                 continue
             }
+            let subscription = buffers[index].subscription
+            let capacity = subscription.hasCredit ? subscription.creditBytes : share
             match.followers.append(
                 .init(
                     id: follower.id, start: follower.position,
-                    maxHits: follower.room.entries, maxBytes: follower.room.bytes))
+                    maxHits: follower.room.entries, maxBytes: follower.room.bytes,
+                    capacity: capacity - buffers[index].bytes))
         }
         if !match.holdsSnapshot { spare = match }
         guard !match.isEmpty else { return }
@@ -252,6 +261,8 @@ extension FollowerScheduler {
             if outcome.failure != nil { failed.append(buffers[index].subscription) }
             let found = entries(of: outcome)
             finish(task, of: index, found: found, resumingAt: outcome.resumePosition)
+            followers[index].deferredBytes = outcome.deferredBytes
+            followers[index].awaitsCredit = outcome.deferredBytes > 0
         }
         for id in report.pending ?? [] {
             if let index = index(of: id) { followers[index].isPending = true }
@@ -276,7 +287,7 @@ extension FollowerScheduler {
         }
         var found: [Entry] = []
         for (number, offset) in outcome.positions.enumerated() {
-            found.append(entry(.hit(outcome.hits[number]), at: offset))
+            found.append(entry(.hit(PackedHit(number, of: outcome.hits)), at: offset))
         }
         for notice in outcome.unsearched {
             found.append(entry(.unsearched(notice.key, notice.version), at: notice.position))
@@ -295,6 +306,7 @@ extension FollowerScheduler {
             buffer(found, task, upTo: end, for: index)
         }
         var follower = followers[index]
+        (follower.deferredBytes, follower.awaitsCredit) = (0, false)
         let keepsUp = resume == nil && !follower.isFull
         follower.isAtHead = keepsUp && task.reachesHead
         follower.isUpToDate =
@@ -343,18 +355,23 @@ extension FollowerScheduler {
         let (subscription, offset) = (buffer.subscription, followers[index].position)
         if offset == journal.head { followers[index].isAtHead = true }
         subscription.awaitsStep =
-            !buffer.isEmpty || offset < journal.oldest
+            !buffer.isEmpty || offset < journal.oldest || followers[index].awaitsCredit
             || followers[index].isAtHead && !subscription.hasReportedHead
         guard subscription.hasCredit else { return }
         // The hits from before a hole are sent first.
         if offset < journal.oldest, !followers[index].isInTask, buffer.isEmpty {
-            followers[index].position = journal.oldest
+            (followers[index].position, followers[index].deferredBytes) = (journal.oldest, 0)
             (followers[index].isAtHead, followers[index].isUpToDate) = (false, false)
             subscription.followsHole = true
         }
         let hasEntries = !buffer.isEmpty && subscription.canSend(context)
         let isAtHead = followers[index].isAtHead && buffer.isEmpty
-        if hasEntries || subscription.needsProgress(isAtHead: isAtHead, now: context.now.instant) {
+        let isTooLarge =
+            buffer.nextBytes ?? followers[index].deferredBytes > subscription.creditBytes
+        if buffer.isEmpty, !isTooLarge { followers[index].awaitsCredit = false }
+        if hasEntries || isTooLarge
+            || subscription.needsProgress(isAtHead: isAtHead, now: context.now.instant)
+        {
             send(to: index, withEntries: hasEntries, source, &context)
         }
     }
@@ -364,7 +381,8 @@ extension FollowerScheduler {
     ) {
         buffers[index].send(
             withEntries: withEntries, searchedUpTo: followers[index].position,
-            isAtHead: followers[index].isAtHead, source, &context)
+            deferredBytes: followers[index].deferredBytes, isAtHead: followers[index].isAtHead,
+            source, &context)
         followers[index].room = buffers[index].room
     }
 }

@@ -88,6 +88,7 @@ package struct JournalService {
         journal?.updateCoverage(context, replica)
         let limit = context.now.instant - context.timeouts.idleStream
         close(where: { !$0.hasCredit && $0.lastActivity <= limit }, &context)
+        context.budget.hold(followers.bufferedBytes, for: MemoryHolder(.feeds, session: 0))
         guard !subscriptions.isEmpty else {
             if context.now.instant >= activeUntil { deactivate(&context, &replica) }
             return

@@ -23,6 +23,8 @@ package final class JournalSubscription {
     /// The time of the latest batch or credit.
     private(set) var lastActivity: Instant
     private(set) var hasCredit = true
+    /// The size of the entries that the latest credit allows.
+    private(set) var creditBytes = Int.max
     /// Whether entries were lost since the last batch.
     var followsHole = false
     /// Whether another batch is due as soon as there is credit.
@@ -43,7 +45,7 @@ package final class JournalSubscription {
 
     func grant(_ credit: JournalCreditMessage, now: Instant) {
         guard !hasCredit, credit.batch == nextBatch else { return }
-        (hasCredit, lastActivity) = (true, now)
+        (hasCredit, creditBytes, lastActivity) = (true, credit.maxBytes ?? .max, now)
     }
 
     /// Whether a batch may be sent. Batches must not take the space that replication needs.
@@ -66,6 +68,7 @@ package final class JournalSubscription {
         (batch.number, batch.followsHole) = (nextBatch, followsHole)
         (batch.reached.journal, batch.oldest) = (source.id, source.entries.oldest)
         batch.sentAt = now
+        if creditBytes == .max { batch.nextBytes = 0 }
         let isCoverageDue = sentCoverage.map {
             $0.version != source.coverage.version && now >= $0.at + Self.progressDelay
         }
@@ -108,10 +111,7 @@ extension JournalBatchMessage.Entry {
         switch content {
         case .change(let key, _), .unsearched(let key, _): 37 + key.bytes.count
         case .flush: 25
-        case .hit(let hit):
-            hit.lines.reduce(64 + hit.key.bytes.count) {
-                $0 + 16 + $1.bytes.count + 8 * $1.matches.count
-            }
+        case .hit(let hit): hit.size
         }
     }
 }

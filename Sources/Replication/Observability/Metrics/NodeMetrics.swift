@@ -124,6 +124,7 @@ package struct NodeMetrics: Sendable {
     package var peerConnections = 0
     package var connectionsRejected: UInt64 = 0
     package var connectionsDisconnected: UInt64 = 0
+    package var evictedClients: UInt64 = 0
     package var handshakesRejected: UInt64 = 0
     package var process = ProcessMetrics()
 

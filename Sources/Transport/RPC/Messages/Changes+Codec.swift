@@ -40,7 +40,7 @@ extension MsgpackWriter {
             write(change)
         case .hit(let hit):
             begin(.hit)
-            write(HitList([hit]))
+            write(hit.list)
         case .flush(let version):
             begin(.flush)
             write(version)
@@ -111,7 +111,7 @@ extension MsgpackReader {
             var hits = HitList()
             try enterArray(1)
             try readHit(into: &hits)
-            return .hit(hits[0])
+            return .hit(PackedHit(0, of: hits))
         case .flush: return .flush(try readVersion())
         case .gap:
             try enterArray(2)

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ condition: NodeHealth) {
-        writeArray(count: condition.activity == nil ? 7 : 11)
+        writeArray(count: condition.activity == nil ? 7 : 12)
         if let complaint = condition.problem { write(complaint) } else { writeNil() }
         write(count: condition.keys)
         write(count: condition.memory)
@@ -15,13 +15,19 @@ extension MsgpackWriter {
         write(count: activity.reads)
         write(count: activity.writes)
         write(count: activity.greps)
+        writeArray(count: condition.memoryUses.count)
+        for use in condition.memoryUses {
+            writeArray(count: 2)
+            write(use.name)
+            write(count: use.bytes)
+        }
     }
 }
 
 extension MsgpackReader {
     package mutating func readNodeCondition() throws(MsgpackError) -> NodeHealth {
-        let count = try readArrayCount(upTo: 11)
-        guard count == 7 || count == 11 else { throw .invalid("an array of 7 or 11 elements") }
+        let count = try readArrayCount(upTo: 12)
+        guard count == 7 || count >= 11 else { throw .invalid("an array of 7, 11 or 12 elements") }
         var condition = NodeHealth()
         if try !readNilIfPresent() { condition.problem = try readString() }
         condition.keys = try readCount()
@@ -30,13 +36,18 @@ extension MsgpackReader {
         condition.evicts = try readBool()
         condition.evictions = try readCount()
         condition.evictableBytes = try readCount()
-        guard count == 11 else { return condition }
+        guard count >= 11 else { return condition }
         var activity = NodeActivity()
         activity.uptimeMilliseconds = try readCount()
         activity.reads = try readCount()
         activity.writes = try readCount()
         activity.greps = try readCount()
         condition.activity = activity
+        guard count == 12 else { return condition }
+        condition.memoryUses = try readList { (reader) throws(MsgpackError) in
+            try reader.enterArray(2)
+            return MemoryUse(try reader.readString(), try reader.readCount())
+        }
         return condition
     }
 }

@@ -18,7 +18,11 @@ extension MessageKind {
         let line = GrepHit.Line(number: 1, offset: 0, text: [65], isMatch: true, matches: [0..<1])
         let contents: [JournalBatchMessage.Entry.Content] = [
             .change("a", state),
-            .hit(GrepHit(key: "b", version: state.version, matchingLines: 1, lines: [line])),
+            .hit(
+                PackedHit(
+                    0,
+                    of: [GrepHit(key: "b", version: state.version, matchingLines: 1, lines: [line])]
+                )),
             .unsearched("c", state.version), .flush(state.version),
         ]
         var coverage = JournalCoverage(version: instant)

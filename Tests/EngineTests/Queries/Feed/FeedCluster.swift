@@ -48,6 +48,8 @@ final class FeedCluster {
     let cluster: ThreeNodeCluster
     private var readers: [Reader] = []
     private var writes: UInt64 = 0
+    /// The most that any node's memory budget has held after a step.
+    private(set) var peakMemory = 0
     var nodes: [TestNode] { cluster.nodes }
 
     init(owners: [Int] = [0, 1, 2], _ configure: (inout NodeConfiguration) -> Void = { _ in }) {
@@ -169,6 +171,10 @@ final class FeedCluster {
             let effects = test.node.effects
             test.node.effects = []
             for effect in effects where test.search(effect) || deliver(effect) { hasWorked = true }
+            peakMemory = max(peakMemory, test.node.context.budget.bytes)
+            guard test.node.context.budget.canGrant else { continue }
+            test.node.grantMemory()
+            hasWorked = true
         }
         return hasWorked
     }

@@ -1,0 +1,74 @@
+import GrepvineDistCore
+
+/// The keys that a command such as SCAN sees in a transaction. The listing is updated instead of
+/// being built for each call, so that a loop over all keys takes linear time.
+struct VisibleKeys: Sendable {
+    struct ID: Hashable {
+        let selection: KeySelection
+        let command: String
+    }
+
+    private(set) var keys: [Key]
+    /// The number of the transaction's `toggledKeys` that have been applied.
+    var updateCount: Int
+    /// The index of each key in `keys`; nil until the first update.
+    private var indexes: [Key: Int]?
+    /// The keys as they were when a scan began, and their indexes there in the order of SCAN.
+    private var snapshot: [Key] = []
+    private var order: ArraySlice<(hash: NameHashSortKey, index: Int)> = []
+    private var hasNewKeys = true
+
+    init(_ keys: [Key], updateCount: Int) {
+        self.keys = keys
+        self.updateCount = updateCount
+    }
+
+    mutating func update(_ key: Key, exists: Bool) {
+        if indexes == nil { indexes = Dictionary(zip(keys, keys.indices)) { first, _ in first } }
+        if exists, indexes?[key] == nil {
+            indexes?[key] = keys.count
+            keys.append(key)
+            hasNewKeys = true
+        } else if !exists, let index = indexes?.removeValue(forKey: key) {
+            let last = keys.removeLast()
+            guard index < keys.count else { return }
+            keys[index] = last
+            indexes?[last] = index
+        }
+    }
+
+    /// Returns a page of SCAN and the next cursor. A scan omits keys that are added during it.
+    mutating func page(from start: NameHashSortKey, count: Int) -> ([Key], NameHashSortKey?) {
+        if hasNewKeys, start.number == 0 || snapshot.isEmpty {
+            let entries = keys.indices.map { (hash: NameHashSortKey(keys[$0].bytes), index: $0) }
+            order = ArraySlice(entries.sorted { $0.hash < $1.hash })
+            (snapshot, hasNewKeys) = (keys, false)
+        }
+        while let first = order.first, !contains(snapshot[first.index]) { order.removeFirst() }
+        var (low, high) = (order.startIndex, order.endIndex)
+        while low < high {
+            let middle = (low + high) / 2
+            if order[middle].hash < start { low = middle + 1 } else { high = middle }
+        }
+        var (found, previous): ([Key], NameHashSortKey) = ([], start)
+        for (hash, index) in order[low...] where contains(snapshot[index]) {
+            // Keys with the same hash must be on the same page.
+            if found.count >= count, hash != previous { return (found, hash) }
+            found.append(snapshot[index])
+            previous = hash
+        }
+        return (found, nil)
+    }
+
+    private func contains(_ key: Key) -> Bool { indexes == nil || indexes?[key] != nil }
+}
+
+extension KeySelection {
+    /// Whether a listing includes a key that has this value.
+    func includes(_ key: Key, _ value: StoredValue?) -> Bool {
+        guard let value, !value.contentType.isHidden else { return false }
+        guard let database else { return true }
+        guard let name = DatabaseKeyPrefix.name(of: key.bytes, in: database) else { return false }
+        return pattern.map { RedisGlob.matches($0[...], name[...]) } ?? true
+    }
+}

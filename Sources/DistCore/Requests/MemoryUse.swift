@@ -1,0 +1,8 @@
+/// One line of a node's report on what holds its memory.
+package struct MemoryUse: Hashable, Sendable {
+    /// A name such as `clients`, or `clients.replies` for a part of that.
+    package let name: String
+    package let bytes: Int
+
+    package init(_ name: String, _ bytes: Int) { (self.name, self.bytes) = (name, bytes) }
+}

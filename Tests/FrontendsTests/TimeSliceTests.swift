@@ -1,0 +1,83 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineFrontends
+@testable import GrepvineReplication
+@testable import GrepvineServices
+@testable import NodeTestSupport
+
+@Suite("Time slices")
+struct TimeSliceTests {
+    private let test = TestNode()
+
+    @Test(
+        "a slow command waits for a slice without timing out, and small commands do not wait",
+        arguments: [
+            ("SETRANGE k 9000 x", ":9001"), ("SETBIT k 90000 1", ":0"), ("SORT k", "*0"),
+            ("BITFIELD k SET u8 #9000 1", "*1\r\n:0"), ("PUBLISH c m", ":0"),
+        ])
+    func waits(_ command: String, _ reply: String) {
+        let (slow, quick) = (TestRedisClient(test), TestRedisClient(test, id: 10))
+        test.node.context.slice.finish()
+        #expect(slow.send(Array("\(command)\r\n".utf8)).isEmpty)
+        #expect(quick.send(Array("SET n 1\r\nINCR n\r\n".utf8)) == "+OK\r\n:2\r\n")
+        test.advance(.seconds(6))
+        test.node.context.slice.begin()
+        #expect(slow.proceed() == reply + "\r\n")
+    }
+
+    @Test("the node postpones a slow round until the next slice")
+    func postponedRound() {
+        let client = TestRedisClient(test)
+        let request = Request.atomic(Key(Array("k".utf8)), AtomicCommand("setrange", "9000", "x"))
+        test.node.context.slice.finish()
+        test.node.handle(
+            .request(request, RequestID(session: 1, number: 99), deadline: nil), at: test.now)
+        #expect(client.run("STRLEN k") == ":0\r\n")
+        test.node.context.slice.begin()
+        test.advance(.milliseconds(1))
+        #expect(client.run("STRLEN k") == ":9001\r\n")
+    }
+
+    @Test("a blocked command that has been woken waits for a slice")
+    func postponedProbe() {
+        let (blocked, writer) = (TestRedisClient(test), TestRedisClient(test, id: 10))
+        #expect(blocked.call("BLPOP", "l", "0").isEmpty)
+        #expect(writer.call("RPUSH", "l", "a") == ":1\r\n")
+        test.node.context.slice.finish()
+        test.advance(.milliseconds(20))
+        #expect(blocked.proceed().isEmpty)
+        test.node.context.slice.begin()
+        test.advance(.milliseconds(1))
+        #expect(blocked.proceed().hasPrefix("*2\r\n"))
+    }
+
+    @Test("a burst of messages to many subscribers is delivered in order over several turns")
+    func fanOut() {
+        func publish(on node: inout Node) {
+            for client in UInt64(1)...1000 { node.subscribe(client, to: .channel, [1]) }
+            for number in UInt8(0)..<53 {
+                node.pubSub.publish([number], to: [1], nil, &node.context)
+            }
+        }
+        func received() -> [UInt8] {
+            var bytes: [UInt8] = []
+            for case .message(let message, to: 1) in test.node.effects { bytes += message.payload }
+            test.node.effects = []
+            return bytes
+        }
+        publish(on: &test.node)
+        let first = received()
+        test.advance(.milliseconds(1))
+        let all = first + received()
+        #expect(first.count < 53 && all == Array(UInt8(0)..<53))
+    }
+
+    @Test("a string that cannot be stored is refused without a round")
+    func refusal() {
+        let client = TestRedisClient(TestNode { $0.limits.maxMemory = 8 << 20 })
+        #expect(client.run("SETRANGE k 8000000 x").hasPrefix("-OOM"))
+        #expect(client.test.metrics.atomicCommands == 0)
+    }
+}

@@ -1,0 +1,35 @@
+import GrepvineReplication
+import Testing
+
+@testable import GrepvineSimulation
+
+@Suite("Clients that stop reading (W6)")
+struct StalledClientScenarioTests {
+    private static func run(nodes: Int, bug: NodeConfiguration.PlantedBug? = nil) -> Simulator {
+        var (plan, options) = (SimulationPlan.scripted(nodes: nodes), SimulationOptions())
+        (plan.clientMemory, options.plantedBug) = (512 << 10, bug)
+        let simulator = Simulator(plan, options: options)
+        for machine in simulator.machinesInService { simulator.start(machine.index) }
+        simulator.wait(until: "the cluster to form", atMost: 30) { $0.quiescenceBlocker() == nil }
+        simulator.stepStalledClients()
+        simulator.run(until: simulator.now + 15 * Simulator.second)
+        simulator.areFaultsEnabled = false
+        simulator.checkClientMemory()
+        return simulator
+    }
+
+    @Test("clients wait, catch up or are evicted, and the budget returns to zero")
+    func returnsToZero() {
+        let simulator = Self.run(nodes: 3)
+        #expect(simulator.violations == [])
+        for name in ["wait for client memory", "stalled client that caught up", "evicted client"] {
+            #expect(simulator.coverage[name] != nil, "\(name)")
+        }
+    }
+
+    @Test("the check finds memory that a closed connection still holds")
+    func plantedBug() {
+        let violations = Self.run(nodes: 1, bug: .unreleasedClientMemory).violations
+        #expect(violations.contains { $0.contains("bytes of client memory") })
+    }
+}
