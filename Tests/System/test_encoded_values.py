@@ -1,16 +1,15 @@
 """Compressed, escaped and unreadable values on three nodes."""
 
 import base64
-import contextlib
 import gzip
-import http.client
 import json
 import lzma
 import zlib
 
 import pytest
 
-from harness import Connection, call
+from harness import Connection, call, wait_until
+from noisy_clients import NoisyClient, http_get
 
 LINE = "to Zoë <zoe@example.org>"
 TEXT = f"{'an order at example.org, ' * 20}\n{LINE}\n".encode()
@@ -82,16 +81,11 @@ def test_names_and_unreadable_values_outside_a_users_keys_stay_hidden(node):
         assert (hits, summary[summary.index(b"unreadable_values") + 1]) == ([], 1)
 
 
-def test_unread_decoded_values_stay_within_the_reply_budget(node):
-    size = 16_000_000
+def test_decoded_reads_wait_while_unread_ones_fill_the_budget(node):
+    size, target = 16_000_000, "/v1/keys/large?decode=true"
     call(node.resp, "SET", "large", zlib.compress(b" " * size))
-    with contextlib.ExitStack() as stack:
-        for _ in range(2 * int(node.metrics()["reply_limit_bytes"]) // size):
-            reader = http.client.HTTPConnection("127.0.0.1", node.http, timeout=30)
-            stack.callback(reader.close)
-            reader.request("GET", "/v1/keys/large?decode=true")
-            if (response := reader.getresponse()).status != 200:
-                break
-        assert response.status != 200
-        assert b"reply budget" in response.read()
+    with NoisyClient(node) as client:
+        client.stall(2 * int(node.metrics()["client_memory_limit_bytes"]) // size, http_get(target))
+        wait_until("a read waits", lambda: node.metrics()["client_memory_delays_total"])
         assert node.get("/v1/keys/zlib?decode=true") == TEXT.decode()
+        assert len(node.get(target)) == size

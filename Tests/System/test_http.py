@@ -226,9 +226,6 @@ def test_routes_have_the_members_that_the_command_line_prints(new_cluster):
     node, *_ = new_cluster().start(3)
     for command in ["topology"], ["explain", "a/b"], ["status"]:
         served = json.loads(node.get(f"/v1/{'/'.join(command)}"))
-        # Only the route reports the counters, which the console shows.
-        for member in served["members"] if command == ["status"] else []:
-            del member["activity"]
         assert shape(served) == shape(json.loads(node.require(*command, "--json")))
 
 

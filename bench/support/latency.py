@@ -1,4 +1,4 @@
-"""A load generator for Redis Cluster that sends requests on schedule, even without replies."""
+"""A load generator that sends requests on schedule, even without replies."""
 
 import collections
 import gc
@@ -9,7 +9,7 @@ import socket
 import time
 
 from harness import HOST, Failure, encode
-from harness.slots import slot_of, slot_ports
+from harness.slots import SLOTS, slot_of, slot_ports
 
 # Times are in seconds since 1970. `error` is None if the reply was the expected one.
 Sample = collections.namedtuple("Sample", "command scheduled finished error")
@@ -47,10 +47,13 @@ class Pipeline:
             yield self.waiting.popleft(), line
 
 
-def generate(port, keys, value, rate, control):
-    """Alternates GET and SET until `control` has a message, then sends the samples to it."""
+def generate(port, keys, value, rate, is_routed, control):
+    """Alternates GET and SET until `control` has a message, then sends the samples to it.
+
+    A second message ends the wait for replies.
+    """
     gc.disable()  # A collection would show up as latency.
-    ports, pipelines, samples = slot_ports(port), {}, []
+    ports, pipelines, samples = slot_ports(port) if is_routed else [port] * SLOTS, {}, []
     expected = {"GET": b"$%d" % len(value), "SET": b"+OK"}
 
     def send(command, key, scheduled):
@@ -70,6 +73,11 @@ def generate(port, keys, value, rate, control):
             [control, *pipelines.values()],
             [each for each in pipelines.values() if each.unsent], [],
             max(0, due - time.time()) if is_sending else None)
+        if control in readable and not is_sending:
+            control.recv()
+            samples += [(command, scheduled, time.time(), "unanswered")
+                        for each in pipelines.values() for command, _, scheduled in each.waiting]
+            break
         for pipeline in writable:
             pipeline.flush()
         for source in readable:
@@ -91,13 +99,16 @@ class FixedRateLoad:
 
     Latency counts from the time at which a request was due, and includes its redirections. A stall
     therefore shows in every request that it delays (there is no coordinated omission).
+
+    With `is_routed`, requests go to the primaries of a Redis Cluster. If `grace` is set, requests
+    without a reply that many seconds after the block get the error "unanswered".
     """
 
-    def __init__(self, port, keys, value, rate):
+    def __init__(self, port, keys, value, rate, is_routed=True):
         self.control, self.remote = multiprocessing.Pipe()
         self.process = multiprocessing.get_context("fork").Process(
-            target=generate, args=(port, keys, value, rate, self.remote))
-        self.samples = []
+            target=generate, args=(port, keys, value, rate, is_routed, self.remote))
+        self.samples, self.grace = [], None
 
     def __enter__(self):
         self.process.start()
@@ -108,6 +119,8 @@ class FixedRateLoad:
         try:
             if not error:
                 self.control.send(False)
+                if self.grace and not self.control.poll(self.grace):
+                    self.control.send(False)
                 if not self.control.poll(60):
                     raise Failure("requests had no reply after 60 s")
                 self.samples = [Sample(*each) for each in self.control.recv()]
