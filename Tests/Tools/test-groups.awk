@@ -29,8 +29,9 @@ is_selected($0) {
     sub(/\..*/, "", target)
     sub(/[^.\/]*\(.*/, "", suite)
     # A group is a test target, or a suite of the two slowest targets. Groups start in the order of
-    # their names: the two long suites first, and the other real processes after the busiest tests.
-    order = suite ~ /^ClusterTests.*(Crossing|Tombstones)/ ? 1 : target == "ClusterTests" ? 3 : 2
+    # their names: the long suites first, and the other real processes after the busiest tests.
+    is_long = suite ~ /^ClusterTests.*(Crossing|Tombstones)|^SimulationTests[.]SeedTests/
+    order = is_long ? 1 : target == "ClusterTests" ? 3 : 2
     if (target != last_target || (suite != last_suite && target ~ /^(Cluster|Simulation)Tests$/))
         file = sprintf("%s/%d%03d-%s.filter", logs, order, ++groups, target)
     if (suite == last_suite) separator = "|"
