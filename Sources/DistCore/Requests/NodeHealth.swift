@@ -16,7 +16,7 @@ package struct NodeHealth: Hashable, Sendable {
     package var evictableBytes = 0
     /// The node's counters. Only reports that were requested have them.
     package var activity: NodeActivity?
-    /// What holds the node's memory. It is sent only together with `activity`.
+    /// The node's memory usage by category. It is sent only together with `activity`.
     package var memoryUses: [MemoryUse] = []
 
     package init() {}

@@ -5,7 +5,7 @@ package import GrepvineTransport
 package struct SessionMemory {
     /// Requests that are incomplete or only partly answered.
     package var requests: Int
-    /// Results that wait for room in the output buffer.
+    /// Replies that have not been copied to the output buffer yet.
     package var replies: Int
     /// The `SharedPayloads` that the handler refers to.
     package var shared: Int
@@ -37,7 +37,7 @@ package struct ConnectionBudget {
         _ memory: SessionMemory, _ input: borrowing IOBuffer, _ context: inout NodeContext
     ) -> Bool {
         let needed = input.capacity(reserving: Connection.readSize) + memory.requests
-        // What the handler has collected grows with the next input, so it needs a margin.
+        // A MULTI block or an HTTP body grows with the next read, so reserve a margin.
         let margin = memory.requests > Connection.readSize ? memory.requests / 8 : 0
         guard !isWaiting, needed + margin > max(requestBytes, Self.allowance) else {
             return !isWaiting

@@ -19,7 +19,7 @@ extension ChangeStream {
         }
     }
 
-    /// Whether the stream may fetch data. It works ahead of its reader only while memory abounds.
+    /// Whether the stream may fetch data. It prefetches only below an eighth of the budget.
     func mayFetch(_ context: borrowing NodeContext) -> Bool {
         isPolled || context.budget.bytes < context.budget.limit / 8
     }

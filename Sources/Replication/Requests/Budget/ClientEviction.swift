@@ -36,7 +36,7 @@ package struct ClientEviction {
 
     package init() {}
 
-    /// Records the progress of the clients, and closes those that must give way.
+    /// Records the progress of the clients, and evicts clients if the budget requires it.
     ///
     /// - Parameter close: Closes a connection, and returns the bytes that the budget then holds.
     /// - Returns: Whether any connection was closed.
@@ -86,8 +86,8 @@ package struct ClientEviction {
                 $0.bytes > 0 && budget.starvation(causedBy: $0.session, at: now) >= time
             }
         }
-        // A client that cannot send the rest of its pipeline does not read either. That is the
-        // fault of those that hold the memory for which it waits, if there are any.
+        // A client that cannot send the rest of its pipeline does not read either. It does not
+        // count as stalled while another large client can still release memory.
         func cannotSend(_ client: Client) -> Bool {
             budget.isWaiting(MemoryHolder(.requests, session: client.session))
         }

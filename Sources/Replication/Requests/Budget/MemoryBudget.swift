@@ -9,7 +9,7 @@ package import GrepvineDistCore
 /// that holders which need more than they have cannot deadlock. Each holder must therefore have a
 /// maximum size, and must finish without waiting under another name.
 package struct MemoryBudget {
-    /// What the node does when it grants a reservation that has waited.
+    /// The work that the node resumes when it grants a queued reservation.
     package enum Continuation {
         case request(Request, RequestID, after: Version, until: Instant)
         case transaction(Transaction, RequestID)

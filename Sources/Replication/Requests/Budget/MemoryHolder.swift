@@ -1,6 +1,6 @@
 /// A buffer, request or stream whose memory counts towards the `MemoryBudget`.
 package struct MemoryHolder: Hashable, Sendable {
-    /// What the memory is used for.
+    /// The category under which the memory is reported.
     package enum Use: Int, CaseIterable, Sendable {
         /// Requests that are being received, including HTTP bodies and open MULTI blocks.
         case requests
