@@ -135,6 +135,7 @@ struct MemoryBudgetTests {
     func shared() {
         let (bytes, payloads) = ([UInt8](repeating: 1, count: 5000), test.budget.shared)
         var receivers = (0..<60).map { _ in payloads.share(bytes) }
+        #expect(payloads.size == 5000 && receivers.count == 60)
         receivers.removeLast(59)
         #expect(payloads.size == 5000 && receivers.count == 1)
         receivers = []
