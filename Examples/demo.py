@@ -56,7 +56,7 @@ def load_and_read(n1, n2, n3):
     if int(run("du", "-sm", *documents)[1].split()[0]) >= 256:
         documents = [path.rstrip("/") for path in sorted(glob.glob("/usr/share/doc/*/"))[:200]]
     # Exit code 3 means a partial load: on some machines a file exceeds the value size limit.
-    cli(n1, "load", LICENCES, *documents, codes=(0, 3))
+    cli(n1, "load", "--consistency", "all", LICENCES, *documents, codes=(0, 3))
 
     narrate("Write a key through one node and read it through the others.")
     cli(n1, "set", "greeting", "hello from node one")

@@ -24,6 +24,7 @@ extension ClusterTests {
                 }
                 try await cluster.waitReady()
                 let client = try cluster.redis(0)
+                try #require(try client.call("CONSISTENCY", "ALL") == .ok)
                 for start in stride(from: 0, to: count, by: 100) {
                     for number in start..<start + 100 {
                         try client.socket.write(

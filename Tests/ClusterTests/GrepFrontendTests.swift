@@ -7,9 +7,8 @@ extension ClusterTests {
     struct GrepFrontends {
         private static func populate(_ cluster: ProcessCluster) throws {
             for key in 0..<40 {
-                let redis = try cluster.redis(key % 3)
-                try #require(
-                    try redis.call("SET", "doc:\(key + 10)", "first\nneedle \(key)\nlast") == .ok)
+                try cluster.setOnAllOwners(
+                    "doc:\(key + 10)", "first\nneedle \(key)\nlast", through: key % 3)
             }
         }
 
@@ -129,7 +128,7 @@ extension ClusterTests {
             try await ProcessCluster.run { cluster in
                 let value = String(repeating: "a needle in the hay\n", count: 100_000)
                 for key in 0..<12 {
-                    try #require(try cluster.redis(0).call("SET", "big:\(key)", value) == .ok)
+                    try cluster.setOnAllOwners("big:\(key)", value, through: 0)
                 }
                 func streams() throws -> String? {
                     try cluster.http(0, "/metrics").body.split(separator: "\n")

@@ -13,8 +13,7 @@ extension ClusterTests {
         ) throws {
             for key in 0..<count {
                 let text = (0..<lines).map { "a needle \($0) in the hay of \(key)\n" }.joined()
-                let set = try cluster.redis(key % 3).call("SET", "doc:\(key + 100)", text)
-                try #require(set == .ok)
+                try cluster.setOnAllOwners("doc:\(key + 100)", text, through: key % 3)
             }
         }
 

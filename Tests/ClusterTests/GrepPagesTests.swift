@@ -8,8 +8,7 @@ extension ClusterTests {
         private static func populate(_ cluster: ProcessCluster) throws {
             for key in 0..<50 {
                 let lines = (0..<(key % 9)).map { "needle \(key) \($0)\nhay\n" }.joined()
-                try #require(
-                    try cluster.redis(key % 3).call("SET", "doc:\(key + 10)", lines) == .ok)
+                try cluster.setOnAllOwners("doc:\(key + 10)", lines, through: key % 3)
             }
         }
 

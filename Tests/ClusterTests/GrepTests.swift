@@ -22,7 +22,8 @@ extension ClusterTests {
                 let tree = cluster.directory.path + "/tree"
                 try Self.populate(tree)
                 let servers = cluster.plans.map { "\($0.address)" }
-                let load = try await Self.tool(["load", tree, "--server", servers[0]])
+                let load = try await Self.tool(
+                    ["load", tree, "--consistency", "all", "--server", servers[0]])
                 try #require(load.code == 0, "\(load.output)")
                 try await Self.compare(ripgrep, tree, servers: servers)
                 cluster.kill9(1)

@@ -20,7 +20,8 @@ extension ClusterTests {
                 let tree = cluster.directory.path + "/tree"
                 try Self.populate(tree)
                 let servers = cluster.plans.map { "\($0.address)" }
-                let load = try await Grep.tool(["load", tree, "--server", servers[0]])
+                let load = try await Grep.tool(
+                    ["load", tree, "--consistency", "all", "--server", servers[0]])
                 try #require(load.code == 0, "\(load.output)")
                 try await eventually("every node has indexes", within: .seconds(60)) {
                     try (0..<3).allSatisfy {

@@ -111,6 +111,13 @@ final class ProcessCluster {
         try RedisTestClient(port: plans[index].respPort, timeout: timeout)
     }
 
+    /// Writes a value at ALL, so that a grep at ONE finds it on whichever owner it searches.
+    func setOnAllOwners(_ key: String, _ value: String, through index: Int) throws {
+        let client = try redis(index)
+        try #require(try client.call("CONSISTENCY", "ALL") == .ok)
+        try #require(try client.call("SET", key, value) == .ok)
+    }
+
     /// Returns the configuration of a client that sends every request to this node.
     func proxy(_ index: Int) -> ClientConfiguration {
         ClientConfiguration(proxy: plans[index].address)

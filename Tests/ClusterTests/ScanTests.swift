@@ -9,7 +9,9 @@ extension ClusterTests {
         func duringRestart() async throws {
             try await ProcessCluster.run(4) { cluster in
                 let redis = try cluster.redis(0, timeout: .seconds(20))
-                for key in 0..<1000 { try #require(try redis.call("SET", "k:\(key)", "v") == .ok) }
+                let all = try cluster.redis(0)
+                try #require(try all.call("CONSISTENCY", "ALL") == .ok)
+                for key in 0..<1000 { try #require(try all.call("SET", "k:\(key)", "v") == .ok) }
                 for index in [1, 2] {
                     cluster.kill9(index)
                     try await eventually("n1 suspects the killed node") {

@@ -117,7 +117,7 @@ def test_archive_runs_a_secure_cluster_without_libraries(archive, system, new_cl
         "redis-cli", "--tls", "--cacert", ca, "-p", third.resp, "--user", "app",
         "EVAL", SCRIPT, 1, "app/lua", env={**os.environ, "REDISCLI_AUTH": password})
     assert script == (0, '{"n":42}\n'), "a Lua script with cjson runs over TLS"
-    assert "a needle here" in third.require("grep", "ne+dle", *user)
+    assert "a needle here" in third.require("grep", "ne+dle", "--consistency", "quorum", *user)
 
     first.start()
     wait_until_healthy()

@@ -183,8 +183,8 @@ def test_example_service_caches_searches_and_scales(programs, spawn):
     reads = metric(first, "catalog_database_reads_total")
     assert all("Desk lamp" in text for _, text in replies) and reads == 2, (
         "30 requests for a new product query the database once")
-    found = request(first[1], "/search/%5BDd%5Desk")
-    assert found[1].startswith("products:7 "), "grep finds the cached product"
+    wait_until("grep finds the cached product",
+               lambda: request(first[1], "/search/%5BDd%5Desk")[1].startswith("products:7 "))
     wait_until("the near cache has a hit", lambda: request(first[2], "/products/7")
                and metric(first[2:], "grepvine_client_near_cache_hits_total") > 0)
     request(first[0], "/products/7", {"name": "Floor lamp", "price": 90})

@@ -104,7 +104,8 @@ def with_glide(node, user, secret, key, kind="GlideClient"):
 def with_curl(node, user, secret, key):
     login = ["--user", f"{user}:{secret}"] if user else ["--oauth2-bearer", secret]
     return run("curl", "-sS", "-w", "status %{http_code}", "--cacert", CA, *login if secret else [],
-               f"https://localhost:{node.http}/v1/grep?pattern=value&prefix={key}")[1]
+               f"https://localhost:{node.http}/v1/grep?pattern=value&prefix={key}"
+               "&consistency=quorum")[1]
 
 
 def with_command_line(node, user, secret, key):

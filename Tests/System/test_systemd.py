@@ -127,7 +127,8 @@ def work(nodes, admin):
     """Uses Lua, TLS, password hashing, and more data than fits into memory."""
     admin.require(ADMIN + """
         mkdir data; for n in $(seq 100); do seq ${n}000000 ${n}060000 > data/$n; done
-        grepvine load data; echo secret | grepvine user add app --role write""")
+        grepvine load --consistency all data
+        echo secret | grepvine user add app --role write""")
     counts = admin.require(ADMIN + "grepvine grep --count '^[0-9]+059999$'")
     oldest = admin.require(ADMIN + "for k in $(grepvine keys); do grepvine get $k; done | wc -l")
     context = ssl.create_default_context(cafile=f"{admin.root}/srv/certs/ca.pem")

@@ -20,8 +20,9 @@ def nodes(new_cluster):
     return new_cluster().start(3)
 
 
-def store(node, documents):
+def store(node, documents, consistency="ALL"):
     with Connection(node.resp) as connection:
+        connection.call("CONSISTENCY", consistency)
         assert set(connection.pipeline([("SET", *item) for item in documents.items()])) == {b"OK"}
 
 
@@ -205,19 +206,20 @@ def test_a_followed_search_resumes_and_leaves_no_stream_open(new_cluster, consol
 
     nodes[0].kill()
     shows(page, ".live", "Reconnecting", "the page notices that its node has died")
-    store(nodes[1], {"log/missed": "error 3"})
+    store(nodes[1], {"log/missed": "error 3"}, "QUORUM")
     nodes[0].start()
     shows(page, ".live .match code", ["error 3", "error while hidden"],
           "it resumes from its cursor")
 
-    store(nodes[1], {f"log/{n}": "error\n" * 30 for n in range(1000)})
+    store(nodes[1], {f"log/{n}": "error\n" * 30 for n in range(1000)}, "QUORUM")
     shows(page, ".live", "1,004 matching writes", "a burst is counted")
     shows(page, ".live .hit .note", [re.compile("first 10 lines")] * 50,
           "and the page keeps a bounded part of it")
 
     set_hidden(page, True)
     expect(page.locator(".live")).to_contain_text("Paused")
-    store(nodes[1], {f"{n:01000}": "more keys than the journals hold" for n in range(3000)})
+    store(nodes[1], {f"{n:01000}": "more keys than the journals hold" for n in range(3000)},
+          "QUORUM")
     set_hidden(page, False)
     shows(page, ".live .notice", "matches may be missing", "a gap is reported")
 
@@ -301,7 +303,7 @@ def test_a_login_grants_the_rights_of_its_token(new_cluster, console, certs):
     admin, reader = map(nodes[0].create_token, ["admin", "read"])
     team = nodes[0].create_token("read", "--prefix", "team/")
     for key in ["team/a", "private/b"]:
-        nodes[0].require("set", key, "needle")
+        nodes[0].require("set", key, "needle", "--consistency", "all")
     # Playwright answers a browser's password dialog with these, which would skip the form.
     dialog = {"username": "", "password": admin}
     page = console(nodes[0], "?q=needle", http_credentials=dialog)
