@@ -84,6 +84,20 @@ struct MemoryBudgetTests {
         #expect(test.grant() == 1)
     }
 
+    @Test(
+        "the latest pipeline is answered, one large result at a time, and keeps its turn",
+        arguments: [MemoryHolder.Use.reads, .greps])
+    func latestPipeline(_ use: MemoryHolder.Use) {
+        test.budget.hold(20 << 20, for: MemoryHolder(.replies, session: 1))
+        #expect(test.reserve(30 << 20, 2, .requests))
+        for session: UInt64 in 1...2 { test.reserve(4 << 20, session, use) }
+        test.reserve(1 << 20, 2, .listings)
+        #expect([test.grant(), test.grant()] == [2, nil])
+        test.budget.release(MemoryHolder(use, session: 2))
+        #expect([test.grant(), test.grant()] == [2, nil])
+        #expect(test.reserve(40 << 20, 2, .requests))
+    }
+
     @Test("one upload proceeds while unread results fill the budget")
     func upload() {
         for session: UInt64 in 1...5 { test.reserve(16 << 20, session) }

@@ -121,6 +121,17 @@ def test_a_pipeline_of_64_mb_is_received_before_its_client_reads(node):
     assert (replies.count(DOCUMENT), replies.count(b"OK")) == (2, 16_000)
 
 
+def test_pipelines_that_together_exceed_the_budget_all_finish(node):
+    value = bytes(20_000)
+
+    def run(key):
+        with Connection(node.resp) as client:
+            return client.pipeline([("SET", key, value), ("GET", key)] * 1250).count(value)
+
+    assert run_at_once(run, range(12)) == [1250] * 12
+    assert_bounded_and_released(node)
+
+
 def test_slow_subscribers_get_large_and_small_messages_intact_and_in_order(node):
     generator = random.Random(1)
     messages = list(map(generator.randbytes, [10, 2 * MB, 0, 20_000, 300_000, 1000] * 8))

@@ -241,8 +241,15 @@ extension MemoryBudget {
         if isGuaranteedRequest(holder) { return true }
         // The last reservation of another user may have gone far beyond that user's half.
         if !user.isEmpty, pools[user]?.bytes ?? 0 < limit / 16, bytes < limit { return true }
-        return total.admits(holder, below: largeLimit)
-            && pools[user]?.admits(holder, below: userLimit) != false
+        let input = MemoryHolder(.requests, session: holder.session)
+        func fits(_ pool: Pool, below threshold: Int) -> Bool {
+            if pool.admits(holder, below: threshold) { return true }
+            // The latest input is freed only by answering it, with one large result at a time.
+            guard pool.latest == input else { return false }
+            let results = bytes(ofSession: holder.session) - bytes(of: input)
+            return results - bytes(of: holder) < limit / 16
+        }
+        return fits(total, below: largeLimit) && fits(pools[user] ?? Pool(), below: userLimit)
     }
 
     private func nextIndex(of user: String) -> Int? {
@@ -251,7 +258,9 @@ extension MemoryBudget {
         let first = waiters.firstIndex { latest == nil || $0.holder == latest }
         let request = waiters.firstIndex { $0.holder.use == .requests }
         let other = waiters.firstIndex { $0.holder.use != .requests }
-        return [first, request, other].compactMap(\.self)
+        let session = pools[user]?.latest?.session
+        let answer = waiters.firstIndex { $0.holder.session == session }
+        return [first, request, other, answer].compactMap(\.self)
             .first { admits(waiters[$0].holder, of: user) }
     }
 
@@ -262,10 +271,19 @@ extension MemoryBudget {
     }
 
     private mutating func grant(_ bytes: Int, to holder: MemoryHolder) {
-        let isExempt = isShort && isGuaranteedRequest(holder)
+        func latest(of pool: Pool) -> MemoryHolder {
+            // Input keeps its turn during its own work, and during the reads that bypass the pool.
+            guard pool.bytes >= userLimit, let input = pool.latest, input.use == .requests,
+                holder.use == .reads || holder.session == input.session
+            else { return holder }
+            return input
+        }
+        if !isShort || !isGuaranteedRequest(holder) {
+            let user = self[holder]?.user ?? user(of: holder.session)
+            let pool = pools[user] ?? Pool()
+            total.latest = latest(of: total)
+            pools[user, default: pool].latest = latest(of: pool)
+        }
         update(holder) { ($0.bytes, $0.isWaiting) = (max($0.bytes, bytes), false) }
-        guard !isExempt, let user = self[holder]?.user else { return }
-        total.latest = holder
-        pools[user]?.latest = holder
     }
 }
