@@ -96,10 +96,8 @@ int grepvine_accept(int fd, struct grepvine_address *peer) {
     while (accepted < 0 && (errno == EINTR || errno == ECONNABORTED));
     if (accepted < 0) return -errno;
     configure_tcp(accepted);
-#if GREPVINE_LINUX || GREPVINE_DARWIN
     // The kernel would otherwise hold megabytes for each client that does not read.
-    set_option(accepted, IPPROTO_TCP, TCP_NOTSENT_LOWAT, 256 << 10);
-#endif
+    grepvine_limit_unsent(accepted, 256 << 10);
     grepvine_from_sockaddr(&storage, peer);
     return accepted;
 }
@@ -131,6 +129,15 @@ int grepvine_set_tcp_user_timeout(int fd, int milliseconds) {
     (void)fd;
     (void)milliseconds;
     return -ENOTSUP;
+#endif
+}
+
+void grepvine_limit_unsent(int fd, int bytes) {
+#if GREPVINE_LINUX || GREPVINE_DARWIN
+    set_option(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, bytes);
+#else
+    (void)fd;
+    (void)bytes;
 #endif
 }
 

@@ -90,6 +90,8 @@ public final class GrepvineServer: @unchecked Sendable {
     @exclusivity(unchecked) var restEnd = Instant.start
     var eviction = ClientEviction()
     var nextEviction = Instant.start
+    /// The subscribers whose socket buffers have been enlarged.
+    var enlargedSockets: Set<UInt64> = []
     /// Sessions whose replies wait for an fsync that has not started yet.
     @exclusivity(unchecked) var sessionsAwaitingSync: [ServerSession] = []
     /// Sessions covered by the fsync in progress, each with the output offset that it may send

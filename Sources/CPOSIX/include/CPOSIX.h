@@ -76,6 +76,8 @@ int grepvine_connect(const struct grepvine_address *address, int segment, int *p
 /// Makes the connection fail when sent data stays unacknowledged for this long. By default the
 /// kernel retransmits for about 15 minutes. Returns -ENOTSUP except on Linux.
 int grepvine_set_tcp_user_timeout(int fd, int milliseconds);
+/// Limits the unsent output that the kernel holds for a TCP socket, where that is supported.
+void grepvine_limit_unsent(int fd, int bytes);
 /// Returns 0 if a non-blocking connect succeeded, otherwise -errno.
 int grepvine_connect_result(int fd);
 int grepvine_local_address(int fd, struct grepvine_address *address);

@@ -23,6 +23,17 @@ extension Server {
         return session.budget.reserveInput(session.memory, session.connection.input, &node.context)
     }
 
+    /// Lets the kernel take the bursts of a lagging subscriber, which is cheaper than queueing
+    /// them. Together such sockets hold at most half as much as the budget.
+    func enlargeSocket(of session: ServerSession) {
+        let size = 2 << 20
+        guard session.frontend == .resp,
+            enlargedSockets.count < node.context.budget.limit / 2 / size,
+            enlargedSockets.insert(session.id).inserted
+        else { return }
+        session.connection.limitKernelOutput(to: size)
+    }
+
     /// Frees memory if the budget is short, and continues the work that has waited for it.
     func balanceMemory() {
         node.context.budget.countSharedPayloads()

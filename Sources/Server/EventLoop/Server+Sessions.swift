@@ -239,6 +239,7 @@ extension Server {
             }
             if session.canResume { enqueue(session, in: &runnableSessions) }
         case .wouldBlock:
+            if session.memory.shared > 0 { enlargeSocket(of: session) }
             session.stalledOutput = session.stalledOutput ?? (now.instant, session.progress)
             if session.connection.isOverOutputLimit {
                 return disconnectSlow(session, "output-limit")
@@ -265,6 +266,7 @@ extension Server {
     func closeSession(_ session: ServerSession) {
         guard sessions.removeValue(forKey: session.id) != nil else { return }
         lastRepliedSession = nil
+        enlargedSockets.remove(session.id)
         if let id = session.inProcessID { inProcessSessions[id] = nil }
         node.context.metrics.openConnections = sessions.count
         try? poller.remove(session.connection.descriptor)

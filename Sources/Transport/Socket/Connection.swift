@@ -194,6 +194,11 @@ package final class Connection {
         output.shrink(keeping: retained)
     }
 
+    /// Limits the unsent output that the kernel holds. Has no effect on a pipe.
+    package func limitKernelOutput(to bytes: Int) {
+        grepvine_limit_unsent(descriptor, Int32(bytes))
+    }
+
     /// Shuts down the sending side of the socket (half-close). Reading remains possible.
     package func finishSending() {
         guard descriptor >= 0 else { return }
