@@ -104,7 +104,9 @@ let package = Package(
             ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors"],
             with: alwaysOptimised),
         // Edges: memory and sockets.
-        library("Storage", ["GrepvineDistCore", "CPOSIX", "CLinux"], with: inlining),
+        library(
+            "Storage", ["GrepvineDistCore", "GrepvineCompression", "CPOSIX", "CLinux"],
+            with: inlining),
         library(
             "Transport",
             ["GrepvineDistCore", "GrepvineJSON", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],

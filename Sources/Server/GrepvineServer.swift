@@ -81,6 +81,7 @@ public final class GrepvineServer: @unchecked Sendable {
     let coldReadThread: ColdReadThread?
     let credentialThread: TaskThread<CredentialTask.Result>
     let decodeThread: TaskThread<(Response, RequestID)>
+    let compressionThread: TaskThread<CompressionJob.Result>
     /// Whether the disk thread was given a job (an fsync or a checkpoint) and has not yet reported
     /// its result.
     @exclusivity(unchecked) var isDiskBusy = false
@@ -230,6 +231,9 @@ public final class GrepvineServer: @unchecked Sendable {
             "\(configuration.node.name)-logins", capacity: .max, wakeup: wakeup)
         decodeThread = try TaskThread(
             "\(configuration.node.name)-decode", capacity: .max, wakeup: wakeup)
+        compressionThread = try TaskThread(
+            "\(configuration.node.name)-compress", capacity: .max, isBackground: true,
+            wakeup: wakeup)
         coldReadThread =
             writeAheadLog == nil ? nil : try ColdReadThread(reports: coldReadReports)
         diskThread = try writeAheadLog.map {
@@ -380,6 +384,7 @@ public final class GrepvineServer: @unchecked Sendable {
         var built: [IndexBuildResult] = []
         indexReports.drain(into: &built)
         for report in built { node.handle(.indexed(report), at: now) }
+        for result in compressionThread.takeResults() { node.handle(.compressed(result), at: now) }
         handleColdReadsDone()
         for result in credentialThread.takeResults() { node.handle(.credentials(result), at: now) }
         for (response, id) in decodeThread.takeResults() {
@@ -402,6 +407,7 @@ public final class GrepvineServer: @unchecked Sendable {
         coldReadThread?.stop()
         credentialThread.stop()
         decodeThread.stop()
+        compressionThread.stop()
         for session in sessions.values { session.connection.close() }
         (sessions, inProcessSessions) = ([:], [:])
         listeners.close()

@@ -21,7 +21,7 @@ struct PartitionCounters {
     /// must advance to free any tombstone of the partition. Recomputed by each purge.
     var earliestPurge = UInt64.max
 
-    private static let largeRecordThreshold = 4 << 10
+    static let largeRecordThreshold = 4 << 10
 
     mutating func add(_ isTombstone: Bool, _ expiry: Int64, _ clock: HybridTimestamp, _ size: Int) {
         if isTombstone {
@@ -36,6 +36,12 @@ struct PartitionCounters {
             expiring += 1
             earliestExpiry = min(earliestExpiry, expiry)
         }
+    }
+
+    /// Counts a value whose record has been replaced by one of another size.
+    mutating func resize(from old: Int, to new: Int) {
+        if old > Self.largeRecordThreshold { largeValues -= 1 }
+        if new > Self.largeRecordThreshold { largeValues += 1 }
     }
 
     mutating func remove(_ isTombstone: Bool, _ expiry: Int64, _ size: Int) {

@@ -6,7 +6,7 @@ extension RecordStore {
     ///
     /// If `expected` is given, the stored version must also not be higher than it. An absent key is
     /// lower than every version. The bytes may come from a record that `find` returned, unless the
-    /// store evicts.
+    /// store evicts or compresses.
     package mutating func merge(
         key: UnsafeRawBufferPointer, hash: KeyHash, version: Version, kind: RecordKind = .value,
         expiry: WallTime? = nil, contentType: ContentType = .bytes,
@@ -27,6 +27,7 @@ extension RecordStore {
         _ record: RecordView, hash: KeyHash, ifNotAbove expected: Version? = nil,
         isCopy: Bool = false, admission: WriteAdmission = .ordinary
     ) -> MergeOutcome {
+        precondition(!record.isCompressed, "a compressed record cannot be merged")
         var source = RecordWriter.Source(record)
         if !record.isStub { source.stored = record.start }
         return merge(source, hash, expected, isCopy: isCopy, admission)
@@ -36,12 +37,15 @@ extension RecordStore {
         _ source: RecordWriter.Source, _ hash: KeyHash, _ expected: Version?, isCopy: Bool,
         _ admission: WriteAdmission
     ) -> MergeOutcome {
+        compress(toFit: source.size)
         if configuration.evictsOrSpills { evictInProportion(to: source.size) }
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let version = stored?.version {
             if version == source.version {
-                if stored.map(source.isSameValue(as:)) == false { return .conflictingValue }
+                if let stored, !source.isSameValue(as: stored, dictionaries.all) {
+                    return .conflictingValue
+                }
                 // The same tombstone is already stored, but it may be older than an evicted version
                 // of the key and accepted only as a copy from another owner. Its writer must then
                 // get a rejection rather than an ack.
@@ -191,6 +195,7 @@ extension RecordStore {
         partitions[partition].remove(isTombstone, expiry, record.size)
         totals.remove(isTombstone, expiry, record.size)
         guard !isTombstone else { return }
+        if record.isCompressed { dictionaries.count(record, by: -1) }
         if record.contentType.isChunked { chunkDirectory.changed.append(Key(Array(record.key))) }
         if record.contentType.isCollection { collections.remove(record.key, record.contentType) }
         if record.contentType.isChunk, let collection = chunkDirectory.remove(Array(record.key)) {
@@ -240,25 +245,31 @@ extension RecordWriter.Source {
     @inline(__always)
     fileprivate func hasSameCounters(_ stored: RecordView) -> Bool {
         kind == .value && expiry == nil && contentType == .bytes && stored.contentType == .bytes
-            && !stored.isTombstone && !stored.isExpiring && stored.size == size
+            && !stored.isTombstone && !stored.isExpiring && !stored.isCompressed
+            && stored.size == size
     }
 
     /// Returns whether a stored record of the same version has the same content. An expired value
     /// and the tombstone it was converted to count as equal.
-    fileprivate func isSameValue(as stored: RecordView) -> Bool {
+    fileprivate func isSameValue(as stored: RecordView, _ dictionaries: [ValueDictionary]) -> Bool {
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
         guard stored.contentType == contentType, stored.valueLength == value.count else {
             return false
         }
         // A spilled value is assumed to be equal, to avoid a disk read.
-        return stored.isStub || stored.hasValue(value)
+        guard !stored.isStub else { return true }
+        guard stored.isCompressed else { return stored.hasValue(value) }
+        // The store's own decompressor may hold the source.
+        return withExtendedLifetime(RecordDecompressor()) {
+            $0.original(of: stored, dictionaries)?.hasValue(value) ?? true
+        }
     }
 
     @inline(__always)
     init(_ record: RecordView) {
         self.init(
             key: record.key, version: record.version, kind: record.kind, expiry: record.expiry,
-            contentType: record.contentType, partition: record.partition, value: record.value)
+            contentType: record.contentType, partition: record.partition, value: record.storedValue)
     }
 }

@@ -42,16 +42,22 @@ extension RecordStore {
 
     private mutating func dropCorrupt(in partition: Partition, _ outcome: inout ScrubOutcome) {
         var corrupt: [(address: RecordAddress, hash: KeyHash)] = []
+        let damaged = dictionaries.all.filter { !$0.isIntact }.map(\.id)
         index.forEachSlot(in: partition) { slot in
             let address = RecordAddress(slot: slot.pointee)
             let bytes = segments.writtenBytes(at: address)
-            guard !segments.hasValidStub(at: address),
-                RecordView.validated(bytes, checkingCRC: true) == nil
-            else { return }
+            if segments.hasValidStub(at: address)
+                || RecordView.validated(bytes, checkingCRC: true, isStored: true) != nil
+            {
+                let record = segments.bases.record(address)
+                guard record.isCompressed, damaged.contains(record.dictionaryID) else { return }
+                outcome.corrupt += 1
+                return corrupt.append((address, index.hash(of: record)))
+            }
             outcome.corrupt += 1
             // If the header is invalid, no field can be trusted, least of all the length, so the
             // record is only counted.
-            guard let record = RecordView.validated(bytes, checkingCRC: false),
+            guard let record = RecordView.validated(bytes, checkingCRC: false, isStored: true),
                 record.partition == partition
             else { return }
             let hash = index.hash(of: record)

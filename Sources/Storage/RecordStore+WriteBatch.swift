@@ -17,6 +17,7 @@ extension RecordStore {
     ) -> MergeOutcome {
         let size = Self.size(ofBatch: records)
         precondition(size <= Self.maxBatchSize, "a batch of \(size) bytes fits into no segment")
+        compress(toFit: size)
         if configuration.evictsOrSpills { evictInProportion(to: size) }
         // Compaction can change stored records, so it runs before they are compared.
         if !admits(size, freeing: 0, isTombstone: false) { compactUnderPressure(for: size) }

@@ -17,6 +17,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// The key counts of databases other than 0, by database number and then by partition.
     var databases: [Int: [DatabaseSize]] = [:]
     var compactor = CompactionState()
+    var compressor = CompressionState()
+    var dictionaries = DictionaryTable()
+    let decompressor = RecordDecompressor()
     var expiryScan = ExpiryScan()
     var evictor: EvictionScanState
     var versionHistory = SupersededVersions()
@@ -51,18 +54,18 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     /// Returns the newest record of a key, even if it is a tombstone or has expired. The view is
     /// valid until the next mutation, and may be the input of that mutation unless the store
-    /// evicts.
+    /// evicts or compresses. Read its value through `original(of:)`.
     package func find(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
     }
 
-    /// Like `find`, but also sets the record's accessed bit, which delays its eviction (rule E1).
+    /// Like `find`, but also sets the record's accessed bit, which delays compression and eviction.
     /// This costs one memory write to a line already in the CPU cache, and only if the bit was
     /// clear.
     package func read(_ key: UnsafeRawBufferPointer, _ hash: KeyHash) -> RecordView? {
         guard let slot = index.slot(of: key, hash, segments.bases) else { return nil }
-        if configuration.evictsOrSpills, slot.pointee & KeyIndex.accessedBit == 0 {
+        if slot.pointee & KeyIndex.accessedBit == 0 {
             slot.pointee |= KeyIndex.accessedBit
         }
         return segments.bases.record(RecordAddress(slot: slot.pointee))
@@ -117,7 +120,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package var expiringInternalKeys: Int { totals.expiringInternalValues }
 
     /// Whether any value's record is larger than 4 KiB.
-    package var hasLargeRecords: Bool { totals.largeValues > 0 }
+    package var hasLargeRecords: Bool { totals.largeValues > 0 || dictionaries.largeValues > 0 }
 
     /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
     /// Each page is returned once.
@@ -137,7 +140,9 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     }
 
     package var statistics: StoreStatistics {
-        StoreStatistics(
+        var compression = dictionaries.statistics
+        compression.inlineBytes = compressor.inlineBytes
+        return StoreStatistics(
             liveKeys: liveKeys, tombstones: totals.tombstones,
             tombstoneBytes: totals.tombstoneBytes,
             expiringKeys: totals.expiring - totals.expiringInternalValues,
@@ -147,7 +152,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
             searchIndexBytes: segments.searchIndexBytes, searchIndexedBytes: searchIndexedBytes,
             evictions: evictor.counts, evictionHistoryCount: evictor.history.count,
             evictionHistoryBytes: evictor.history.bytes,
-            coldBytes: segments.cold.bytes - segments.cold.dead, bytesPerKey: bytesPerKey)
+            coldBytes: segments.cold.bytes - segments.cold.dead, bytesPerKey: bytesPerKey,
+            compression: compression)
     }
 
     private var bytesPerKey: Int {
@@ -157,12 +163,20 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
 
     var liveBytes: Int { segments.usedBytes - segments.deadBytes }
     var allocatedBytes: Int { segments.mappedBytes + segments.bitmapBytes + indexBytes }
-    /// The bytes used by the key index, the search indexes and the eviction history.
-    var indexBytes: Int { index.bytes + segments.searchIndexBytes + evictor.history.bytes }
+    /// The bytes used by the key index, the search indexes, the eviction history and dictionaries.
+    var indexBytes: Int {
+        index.bytes + segments.searchIndexBytes + evictor.history.bytes
+            + dictionaries.statistics.dictionaryBytes
+    }
 
     /// Returns a point-in-time snapshot for other threads to read. Each key appears once, in no
     /// particular order.
-    package func snapshot() -> [SegmentSnapshot] { segments.snapshot() }
+    package func snapshot() -> [SegmentSnapshot] {
+        let dictionaries = dictionaries.all
+        return segments.states.compactMap {
+            $0.deadBytes < $0.tail ? $0.snapshot(dictionaries) : nil
+        }
+    }
 
     /// Removes all records without writing tombstones, so any version of a key can be merged again.
     package mutating func removeAll() {
@@ -174,6 +188,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         chunkDirectory = ChunkDirectory()
         collections.removeAll()
         compactor.reset()
+        for file in dictionaries.files { segments.discard(file) }
+        (compressor, dictionaries) = (CompressionState(), DictionaryTable())
         evictor = EvictionScanState(configuration)
         expiryScan.reset()
     }

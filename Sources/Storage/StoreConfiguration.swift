@@ -16,6 +16,10 @@ package struct StoreConfiguration: Sendable {
     /// Whether values that have not been read recently are spilled to disk: they leave memory but
     /// remain readable from the log.
     package var spills: Bool
+    package var compression = CompressionMode.off
+    /// The new bytes that an open segment must have before they are compressed. Fewer would be too
+    /// few to train a dictionary on.
+    package var minCompressionBytes = 64 << 10
     /// The number of evicted keys recorded per partition; nil to derive it from the memory limit.
     package var evictionHistorySize: Int?
     /// The seed of the key hash, which prevents clients from crafting keys that collide in one

@@ -46,4 +46,9 @@ package struct StoreStatistics: Hashable, Sendable {
     /// The average bytes per live key: its record plus its share of the key index. Tombstones are
     /// excluded.
     package var bytesPerKey: Int
+    package var compression: CompressionStatistics
+
+    /// The bytes of live records in memory and on disk, as stored and without compression.
+    package var storedBytes: Int { liveBytes + coldBytes }
+    package var originalBytes: Int { storedBytes + compression.savedBytes }
 }

@@ -23,7 +23,7 @@ enum ImportGraph {
         "Documents": json,
         "Compression": ["CCompression", "CZlib", "Synchronization"],
         "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors"]),
-        "Storage": core.union(system),
+        "Storage": core.union(system).union(["GrepvineCompression"]),
         "Transport": json.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.
         "Client": core.union([

@@ -161,6 +161,8 @@ package enum RecordLayout {
     /// Flag, used only in memory: the value was moved to disk, and this record is a stub with only
     /// the header, key and expiry time, followed by the location of the full record.
     package static let isStub: UInt16 = 1 << 12
+    /// Flag, used only in a node's own memory and log: the value is compressed.
+    package static let isCompressed: UInt16 = 1 << 13
 
     /// The encoded size of a record in bytes, including padding.
     package static func size(keyLength: Int, valueLength: Int, expires: Bool) -> Int {

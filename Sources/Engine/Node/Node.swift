@@ -176,6 +176,7 @@ package struct Node: ~Copyable {
         case .searched(let report): greps.onSearched(report, &context, &replica)
         case .matched(let reports): journalService.record(reports, &context, replica)
         case .indexed(let report): indexer.onIndexed(report, &context, &replica)
+        case .compressed(let result): replica.compress(after: result, &context)
         case .credentials(let result):
             if let change = access.handle(result, &context) { propose(change) }
         case .sessionClosed(let session):

@@ -1,5 +1,6 @@
 package import GrepvineDistCore
 package import GrepvineScan
+package import GrepvineStorage
 package import GrepvineTransport
 
 /// An input to the node's state machine.
@@ -23,6 +24,8 @@ package enum NodeEvent {
     case matched([ChangeMatchReport])
     /// The result of `NodeEffect.index`.
     case indexed(IndexBuildResult)
+    /// The result of `NodeEffect.compress`.
+    indirect case compressed(CompressionJob.Result)
     /// The result of `NodeEffect.credentials`.
     case credentials(CredentialTask.Result)
     /// A client disconnected; its streams and waiting requests are dropped.
@@ -90,6 +93,8 @@ package enum NodeEffect {
     indirect case match(ChangeMatchCommand)
     /// Builds the grep index of a segment. At most one such task is outstanding.
     indirect case index(TrigramIndexTask)
+    /// Run the job on another thread, and report the result as `NodeEvent.compressed`.
+    indirect case compress(CompressionJob)
     /// Writes the node's identity and topology to the data directory, if there is one, before
     /// anything is sent.
     indirect case persist(PersistedNodeState)

@@ -48,9 +48,7 @@ extension PersistenceState {
         _ promises: inout PaxosPromises, _ context: inout NodeContext
     ) {
         var loaded = SegmentRestoreResult()
-        // Records written during loading go to new files.
-        store.inheritLog(freed: [], next: (persisted.segments.map(\.serial).max() ?? 0) + 1)
-        let segments = persisted.segments.map { segment in
+        let segments = store.adoptDictionaries(from: persisted.segments).map { segment in
             (
                 segment,
                 dead: DeadRecordBitmap(

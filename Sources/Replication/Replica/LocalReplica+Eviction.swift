@@ -67,12 +67,14 @@ extension NodeContext {
 extension NodeConfiguration {
     /// Returns the empty store of a node that starts with this topology.
     package func makeStore(in topology: Topology?, spills: Bool, seed: UInt64) -> RecordStore {
-        var store = RecordStore(
-            configuration: StoreConfiguration(
-                memoryLimit: limits.maxMemory,
-                evicts: limits.eviction == .s3fifo, spills: spills,
-                evictionHistorySize: limits.evictionHistorySize,
-                seed: seed))
+        var settings = StoreConfiguration(
+            memoryLimit: limits.maxMemory,
+            evicts: limits.eviction == .s3fifo, spills: spills,
+            evictionHistorySize: limits.evictionHistorySize,
+            seed: seed)
+        settings.compression = limits.valueCompression.mode
+        if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
+        var store = RecordStore(configuration: settings)
         // Eviction affects the other owners, so it waits until their settings are known.
         if topology.map({ $0.maxOwnersPerPartition > 1 }) ?? !seeds.isEmpty {
             store.setEvictionMode(.paused)

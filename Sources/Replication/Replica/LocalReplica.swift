@@ -308,6 +308,12 @@ extension LocalReplica {
         maintenance.runSlice(&store, context)
     }
 
+    package mutating func compress(
+        after result: CompressionJob.Result? = nil, _ context: inout NodeContext
+    ) {
+        maintenance.compress(after: result, &store, &context)
+    }
+
     package mutating func compactForLogSpace(minDeadBytes: Int) {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }

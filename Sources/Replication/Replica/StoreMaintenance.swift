@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// Schedules the store's background work: compaction, active expiry and eviction. The work runs in
-/// slices of a fraction of a millisecond, so that it does not delay clients.
+/// Schedules the store's background work: compression, compaction, active expiry and eviction.
+/// The work runs in slices of a fraction of a millisecond, so that it does not delay clients.
 package struct StoreMaintenance {
     /// The work remaining in this cycle: bytes to compact, records to check for expiry, and bytes
     /// to examine for eviction.
@@ -11,6 +11,8 @@ package struct StoreMaintenance {
     private var evictionBudget = 0
     /// Number of records to check for expiry per slice. It is large only under heavy write load.
     private var expirySlice = 0
+    /// Whether the worker has a compression job. It gets one at a time.
+    private var isCompressing = false
     /// When the next slice is due; the distant future if this cycle has no work left.
     package private(set) var nextSliceAt = Instant.distantFuture
 
@@ -19,6 +21,7 @@ package struct StoreMaintenance {
     /// Starts a new cycle. Called every 100 ms, which leaves time for 50 slices.
     mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         store.releaseIdleSpare()
+        store.tickCompression()
         store.use(hugePages: !context.isRebalancingUnderLoad)
         updateEvictionPartitions(&store, context)
         compactionBudget = 1 << 20
@@ -44,6 +47,17 @@ package struct StoreMaintenance {
         }
         let isFinished = max(compactionBudget, expiryBudget, evictionBudget) <= 0
         nextSliceAt = isFinished ? .distantFuture : context.now.instant + Self.sliceInterval
+    }
+
+    /// Applies the worker's result, if there is one, and gives an idle worker its next job.
+    mutating func compress(
+        after result: CompressionJob.Result?, _ store: inout RecordStore,
+        _ context: inout NodeContext
+    ) {
+        if let result { store.apply(result) } else if isCompressing { return }
+        let job = store.nextCompressionJob()
+        isCompressing = job != nil
+        if let job { context.effects.append(.compress(job)) }
     }
 
     /// Updates whether this node may evict, and the partitions for which it decides evictions:

@@ -265,6 +265,10 @@ public struct NodeLimits: Sendable {
     public var maxMemory: Int? = 1 << 30
     /// The policy applied when `maxMemory` is reached. Default: `noeviction`.
     public var eviction = NodeEviction.noeviction
+    /// When this node compresses its values (`value-compression`). Members may differ in it.
+    public var valueCompression = NodeValueCompression.auto
+    /// Overrides `StoreConfiguration.minCompressionBytes`, for tests with little data.
+    package var minCompressionBytes: Int?
     /// Number of evictions remembered per partition; nil for as many as memory allows.
     package var evictionHistorySize: Int?
     /// Whether reads and writes may take the fast path. The simulator disables it in some runs.

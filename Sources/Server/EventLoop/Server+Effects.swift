@@ -109,6 +109,7 @@ extension Server {
             if !indexThread.index(task, directory: directory) {
                 node.handle(.indexed(task.failureReport), at: now)
             }
+        case .compress(let job): _ = compressionThread.post { job.run() }
         case .persist(let persistentState): persist(persistentState)
         case .log(let event): logEvent(event)
         case .resolve(let name): resolveSeed(name)

@@ -1,17 +1,22 @@
+import CLinux
 import GrepvineTransport
 
-/// Worker thread for computations that would stall the node's thread. One hashes passwords, and
-/// another decodes values for reads, so that those cannot delay a login.
+/// Worker thread for computations that would stall the node's thread. Password hashes, decoded
+/// reads and compression have one each, so that none delays another.
 final class TaskThread<Output: Sendable>: @unchecked Sendable {
     // Sendable: all state is immutable except `worker`, which only the node's thread uses.
     private let tasks: Mailbox<@Sendable () -> Output>
     private let results: Mailbox<Output>
     private let name: String
+    /// Whether the thread has the lowest priority.
+    private let isBackground: Bool
     private var worker: WorkerThread?
 
     /// - Parameter wakeup: Wakes the event loop when there is a result.
-    init(_ name: String, capacity: Int, wakeup: Wakeup) throws(SocketError) {
-        self.name = name
+    init(_ name: String, capacity: Int, isBackground: Bool = false, wakeup: Wakeup)
+        throws(SocketError)
+    {
+        (self.name, self.isBackground) = (name, isBackground)
         results = Mailbox(capacity: .max, wakeup: wakeup)
         tasks = Mailbox(capacity: capacity, wakeup: try Wakeup())
     }
@@ -34,6 +39,7 @@ final class TaskThread<Output: Sendable>: @unchecked Sendable {
     }
 
     private func run() {
+        if isBackground { grepvine_lower_thread_priority(39) }
         tasks.serve { batch in
             for task in batch where !tasks.hasClosed { _ = results.post(task()) }
         }

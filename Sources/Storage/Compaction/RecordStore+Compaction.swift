@@ -91,7 +91,7 @@ extension RecordStore {
         while !hasFreed, segments.sealedDeadBytes + segments.cold.dead >= minDeadBytes {
             if compactor.victim == 0 {
                 let victims = [false, true].compactMap {
-                    segments.bestCompactionVictim(excluding: evictionVictim, isCold: $0)
+                    bestCompactionVictim(isCold: $0)
                 }
                 let best = victims.max {
                     segments.states[$0].deadShare < segments.states[$1].deadShare
@@ -119,25 +119,39 @@ extension RecordStore {
     /// Returns the next segment to compact; nil if there is too little to reclaim.
     private func nextToCompact(_ allowance: Int) -> Int? {
         if needsCompaction(allowance),
-            let victim = segments.bestCompactionVictim(excluding: evictionVictim, isCold: false)
+            let victim = bestCompactionVictim(isCold: false)
         {
             return victim
         }
         // A segment spilled to disk comes second: compacting it loads its live records into memory.
-        return needsColdCompaction ? segments.bestCompactionVictim(excluding: 0, isCold: true) : nil
+        return needsColdCompaction ? bestCompactionVictim(isCold: true) : nil
     }
 
     private var needsColdCompaction: Bool {
         segments.cold.dead * 5 > segments.cold.bytes && !isNearLimit
     }
 
+    /// Returns the sealed segment with the highest share of dead bytes, among those on disk or
+    /// those in memory. The segments that eviction and compression are emptying are skipped.
+    private func bestCompactionVictim(isCold: Bool) -> Int? {
+        let (states, busy) = (segments.states, [evictionVictim, compressionVictim])
+        return states.indices.filter {
+            !states[$0].isOpen && states[$0].deadBytes > 0 && states[$0].isCold == isCold
+                && !busy.contains($0)
+        }.max { states[$0].deadShare < states[$1].deadShare }
+    }
+
     private func needsCompaction(_ allowance: Int) -> Bool {
-        if evictionVictim == 0 {
-            return segments.mostlyDeadCount > 0 || segments.sealedDeadBytes > allowance
+        var (mostlyDead, deadBytes) = (segments.mostlyDeadCount, segments.sealedDeadBytes)
+        guard mostlyDead > 0 || deadBytes > allowance else { return false }
+        func exclude(_ number: Int) {
+            guard !segments.states[number].isOpen else { return }
+            deadBytes -= segments.states[number].deadBytes
+            if segments.states[number].isMostlyDead { mostlyDead -= 1 }
         }
-        let excluded = segments.deadBytes(of: evictionVictim)
-        return segments.mostlyDeadCount > (excluded.isMost ? 1 : 0)
-            || segments.sealedDeadBytes - excluded.bytes > allowance
+        exclude(evictionVictim)
+        if compressionVictim != evictionVictim { exclude(compressionVictim) }
+        return mostlyDead > 0 || deadBytes > allowance
     }
 
     /// Performs compaction work in proportion to the size of a record just written or removed.

@@ -251,7 +251,9 @@ extension SegmentTable {
             && !(isSpilling && states[number].queue == .unspillable)
         {
             let state = states[number]
-            if state.queue == .new { newBytes += state.tail - state.deadBytes }
+            if state.queue == .new || state.queue == .compressed {
+                newBytes += state.tail - state.deadBytes
+            }
             guard !state.isOpen else { continue }
             if state.queue == .main {
                 if isEarlier(number, oldest.main) { oldest.main = number }

@@ -59,14 +59,11 @@ extension RecordStore {
             let gain = gain(of: segments.states[number])
             if gain > best?.gain ?? 0 { best = (number, gain) }
         }
-        guard let number = best?.number, let segment = segments.states[number].segment
+        guard let number = best?.number,
+            let snapshot = segments.states[number].snapshot(dictionaries.all)
         else { return nil }
-        let state = segments.states[number]
         return SegmentIndexingJob(
-            snapshot: SegmentSnapshot(
-                segment: segment, tail: state.tail, dead: state.dead, index: nil,
-                serial: state.serial, isCold: state.isCold),
-            number: number, serial: state.serial)
+            snapshot: snapshot.withoutIndex, number: number, serial: snapshot.serial)
     }
 
     /// Attaches a finished index to its segment. Returns false if the segment was freed or the
@@ -117,6 +114,7 @@ extension RecordStore {
         let isBeingOverwritten =
             state.deadBytes * 4 > state.tail && indexing.settledTicks < Self.minSettledTicks
         guard state.holdsFullRecords, gain > 0, !isBeingOverwritten else { return 0 }
+        if state.awaitsCompression, isCompressing, segmentLog?.isOutOfSpace != true { return 0 }
         let isIdle = indexing.idleTicks >= Self.minIdleTicks
         let isDue =
             state.isOpen

@@ -1,3 +1,4 @@
+import GrepvineCompression
 import GrepvineDistCore
 
 /// A record that describes the log itself, so that a restart can tell what is missing (design
@@ -12,6 +13,8 @@ enum LogMarker {
     case includes(LogPosition.Extent)
     /// The log has been synced up to this position.
     case synced(LogPosition)
+    /// Holds a dictionary, in a file without other records.
+    case dictionary(ValueDictionary)
     /// Was written over bytes that an earlier restart found invalid.
     case padding
 
@@ -20,7 +23,7 @@ enum LogMarker {
 
     /// The marker's record. Its key is `@` and a letter for the kind.
     var record: Record {
-        var value = ByteWriter(capacity: 56)
+        var value = ByteWriter(capacity: 72)
         let kind: Unicode.Scalar
         switch self {
         case .batch(let size):
@@ -35,6 +38,9 @@ enum LogMarker {
         case .synced(let position):
             kind = "s"
             position.encode(into: &value)
+        case .dictionary(let dictionary):
+            kind = "d"
+            value.write(raw: dictionary.content.bytes)
         case .padding: kind = "n"
         }
         return Record(
@@ -45,7 +51,7 @@ enum LogMarker {
     /// Decodes a marker. Returns nil for any other record.
     init?(_ record: RecordView) {
         guard record.contentType == .metadataRecord, record.clock.rawValue == 0 else { return nil }
-        var value = ByteReader(Array(record.value.prefix(56)))
+        var value = ByteReader(Array(record.value.prefix(72)))
         let marker: LogMarker? =
             switch record.key.last.map(Unicode.Scalar.init) {
             case "b":
@@ -55,6 +61,7 @@ enum LogMarker {
             case "f": LogPosition.Extent(from: &value).map { .follows($0) }
             case "i": LogPosition.Extent(from: &value).map { .includes($0) }
             case "s": LogPosition(from: &value).map { .synced($0) }
+            case "d": .dictionary(ValueDictionary(BlockDictionary(record.value)))
             default: .padding
             }
         guard let marker else { return nil }

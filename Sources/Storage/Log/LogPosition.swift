@@ -12,13 +12,14 @@ package struct LogPosition: Hashable, Sendable {
     var nextSerial: UInt64
     /// The open file for new records.
     var head: Extent
-    /// The open files for records that eviction and compaction have moved. All others were sealed.
+    /// The open files for records that were moved or compressed. All others were sealed.
     var main: Extent
     var unspillable: Extent
+    var compressed: Extent
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(nextSerial)
-        for extent in [head, main, unspillable] { extent.encode(into: &writer) }
+        for extent in [head, main, unspillable, compressed] { extent.encode(into: &writer) }
     }
 
     func precedes(_ other: LogPosition) -> Bool {
@@ -29,9 +30,12 @@ package struct LogPosition: Hashable, Sendable {
 extension LogPosition {
     package init?(from reader: inout ByteReader) {
         guard let nextSerial = reader.readUInt64(), let head = Extent(from: &reader),
-            let main = Extent(from: &reader), let unspillable = Extent(from: &reader)
+            let main = Extent(from: &reader), let unspillable = Extent(from: &reader),
+            let compressed = Extent(from: &reader)
         else { return nil }
-        self.init(nextSerial: nextSerial, head: head, main: main, unspillable: unspillable)
+        self.init(
+            nextSerial: nextSerial, head: head, main: main, unspillable: unspillable,
+            compressed: compressed)
     }
 }
 

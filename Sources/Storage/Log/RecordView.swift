@@ -11,7 +11,7 @@ package struct RecordView {
     package init(start: UnsafeRawPointer) { self.start = start }
 
     @inline(__always)
-    private func load<Field: FixedWidthInteger & BitwiseCopyable>(
+    func load<Field: FixedWidthInteger & BitwiseCopyable>(
         _ offset: Int, as field: Field.Type
     ) -> Field {
         Field(littleEndian: start.loadUnaligned(fromByteOffset: offset, as: field))
@@ -19,7 +19,10 @@ package struct RecordView {
 
     package var checksum: UInt32 { load(RecordLayout.checksum, as: UInt32.self) }
     package var keyLength: Int { Int(load(RecordLayout.keyLength, as: UInt16.self)) }
-    package var valueLength: Int { Int(load(RecordLayout.valueLength, as: UInt32.self)) }
+    var storedLength: Int { Int(load(RecordLayout.valueLength, as: UInt32.self)) }
+    /// The length of the value without compression.
+    @inline(__always)
+    package var valueLength: Int { isCompressed ? originalLength : storedLength }
 
     var flags: UInt16 { load(RecordLayout.flags, as: UInt16.self) }
 
@@ -77,19 +80,27 @@ package struct RecordView {
     }
 
     /// The value's bytes. If the value was spilled to disk, reading it blocks unless it is in the
-    /// page cache.
+    /// page cache. The record must not be compressed: see `RecordStore.original(of:)`.
+    @inline(__always)
     package var value: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(start: fullRecordStart + valueStart, count: valueLength)
+        precondition(!isCompressed, "the value of a compressed record was read")
+        return storedValue
     }
 
-    /// The size of the full record in bytes, including its newline and padding.
+    @inline(__always)
+    var storedValue: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: fullRecordStart + valueStart, count: storedLength)
+    }
+
+    /// The stored size of the full record in bytes, including its newline and padding.
     package var size: Int {
-        RecordLayout.size(keyLength: keyLength, valueLength: valueLength, expires: expires)
+        RecordLayout.size(keyLength: keyLength, valueLength: storedLength, expires: expires)
     }
 
-    /// The full encoded record, as it is stored, sent to peers and written to the log.
+    /// The full encoded record, as it is sent to peers. The record must not be compressed.
     package var encoded: UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(start: fullRecordStart, count: size)
+        precondition(!isCompressed, "a compressed record was about to leave its store")
+        return UnsafeRawBufferPointer(start: fullRecordStart, count: size)
     }
 
     /// The start of the full record. If this view is the in-memory stub of a spilled record, that

@@ -16,10 +16,12 @@ package struct SegmentSnapshot: Sendable {
     package let serial: UInt64
     /// Whether the segment is read from disk, where it may have been corrupted.
     package let isCold: Bool
+    /// The dictionaries of the entire store, for a `RecordDecompressor`.
+    package let dictionaries: [ValueDictionary]
 
     init(
         segment: MemorySegment, tail: Int, dead: DeadRecordBitmap, index: SerializedSearchIndex?,
-        serial: UInt64, isCold: Bool
+        serial: UInt64, isCold: Bool, dictionaries: [ValueDictionary]
     ) {
         self.segment = segment
         self.tail = tail
@@ -27,6 +29,7 @@ package struct SegmentSnapshot: Sendable {
         self.index = index
         self.serial = serial
         self.isCold = isCold
+        self.dictionaries = dictionaries
     }
 
     /// Returns whether both snapshots show the same segment with the same live records.
@@ -37,7 +40,8 @@ package struct SegmentSnapshot: Sendable {
     /// This snapshot without its index, for a search that must scan every record.
     package var withoutIndex: SegmentSnapshot {
         SegmentSnapshot(
-            segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold)
+            segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold,
+            dictionaries: dictionaries)
     }
 
     /// The encoded records up to the tail, including headers. Valid while the snapshot is retained.

@@ -5,6 +5,8 @@ import CLinux
 enum SegmentCategory: Int {
     /// Newly written records.
     case new
+    /// Compressed copies of new records. Eviction treats them as new.
+    case compressed
     /// Records that have survived an eviction scan (rule E1).
     case main
     /// Records that stay in memory because spilling them to disk saves nothing: tombstones, and
@@ -38,6 +40,7 @@ struct SegmentState {
     /// at build time.
     var searchIndex: SerializedSearchIndex?
     var indexing = SegmentIndexingActivity()
+    var compression = CompressionProgress()
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
     /// copy-on-write.
     var dead = DeadRecordBitmap()
@@ -48,6 +51,14 @@ struct SegmentState {
     var holdsFullRecords: Bool { segment != nil && queue != .stubs }
     var isMostlyDead: Bool { deadBytes * 2 > tail }
     var deadShare: Double { Double(deadBytes) / Double(max(1, tail)) }
+
+    /// Returns nil unless the segment holds full records.
+    func snapshot(_ dictionaries: [ValueDictionary]) -> SegmentSnapshot? {
+        guard let segment, queue != .stubs else { return nil }
+        return SegmentSnapshot(
+            segment: segment, tail: tail, dead: dead, index: searchIndex, serial: serial,
+            isCold: isCold, dictionaries: dictionaries)
+    }
 }
 
 /// A bitmap of a segment's dead records, with one bit per 32 bytes of start offset. Records are

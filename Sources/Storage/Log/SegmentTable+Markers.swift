@@ -11,7 +11,7 @@ extension SegmentTable {
     var logEnd: LogPosition {
         LogPosition(
             nextSerial: nextSerial, head: extent(ofOpen: .new), main: extent(ofOpen: .main),
-            unspillable: extent(ofOpen: .unspillable))
+            unspillable: extent(ofOpen: .unspillable), compressed: extent(ofOpen: .compressed))
     }
 
     func extent(ofOpen queue: SegmentCategory) -> LogPosition.Extent {

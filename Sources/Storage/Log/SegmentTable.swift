@@ -8,7 +8,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     private var basesCapacity = 64
     private var freeNumbers: [Int] = []
     /// The number of the open segment of each `SegmentCategory`; 0 for none.
-    private(set) var open = InlineArray<4, Int>(repeating: 0)
+    private(set) var open = InlineArray<5, Int>(repeating: 0)
     /// A freed segment retained for reuse, so that steady overwriting needs no `mmap` or `munmap`.
     private var spare: MemorySegment?
     /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
@@ -116,6 +116,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             address.offset >= states[number].searchIndex?.covered ?? 0
         else { return false }
         states[number].indexing.overwritten += size
+        states[number].compression.wasOverwritten = true
         states[number].segment?.memo?.clear(at: address.offset)
         return true
     }
@@ -152,37 +153,8 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return false
     }
 
-    func deadBytes(of number: Int) -> (bytes: Int, isMost: Bool) {
-        (states[number].deadBytes, states[number].isMostlyDead)
-    }
-
-    /// Returns the sealed segment with the highest share of dead bytes, among those on disk if
-    /// `isCold` and otherwise those in memory; nil if none has dead bytes. `other`, the segment
-    /// being scanned for eviction, is skipped.
-    func bestCompactionVictim(excluding other: Int, isCold: Bool) -> Int? {
-        var best: Int?
-        for number in states.indices
-        where !states[number].isOpen && states[number].deadBytes > 0 && number != other
-            && states[number].isCold == isCold
-        {
-            guard let current = best else {
-                best = number
-                continue
-            }
-            let (left, right) = (states[number], states[current])
-            if left.deadBytes * right.tail > right.deadBytes * left.tail { best = number }
-        }
-        return best
-    }
-
-    func snapshot() -> [SegmentSnapshot] {
-        states.compactMap { state in
-            guard let segment = state.segment, state.queue != .stubs, state.deadBytes < state.tail
-            else { return nil }
-            return SegmentSnapshot(
-                segment: segment, tail: state.tail, dead: state.dead, index: state.searchIndex,
-                serial: state.serial, isCold: state.isCold)
-        }
+    mutating func updateCompression(_ number: Int, _ change: (inout CompressionProgress) -> Void) {
+        change(&states[number].compression)
     }
 
     /// Modifies a segment's search indexing state.
@@ -237,13 +209,17 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
             ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
     }
 
-    mutating func openNext(for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool)
+    mutating func openNext(
+        for size: Int, _ queue: SegmentCategory, _ mayUseReserve: Bool, isSmall: Bool = false
+    )
         -> Int?
     {
         let previous = isPersistent && queue == .new ? extent(ofOpen: .new) : nil
         let needed = size + (previous == nil ? 0 : LogMarker.linkSize)
         let segment: MemorySegment?
-        if let spare, spare.capacity >= needed {
+        if isSmall {
+            segment = nil
+        } else if let spare, spare.capacity >= needed {
             segment = spare
             mappedBytes -= spare.footprint
             self.spare = nil
@@ -262,6 +238,21 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         states[number].isOpen = true
         if let previous { append(.follows(previous)) }
         return number
+    }
+
+    /// Seals an open segment that compression has emptied, so that compaction can free it.
+    mutating func sealIfMostlyDead(_ number: Int) {
+        let queue = states[number].queue
+        guard states[number].isOpen, states[number].isMostlyDead,
+            states[number].deadBytes >= firstSegmentSize / 2
+        else { return }
+        // A log's next file must name the end of this one.
+        guard !isPersistent else {
+            _ = openNext(for: 0, queue, false, isSmall: true)
+            return
+        }
+        open[queue.rawValue] = 0
+        seal(number)
     }
 
     private mutating func seal(_ number: Int) {
@@ -378,6 +369,15 @@ extension SegmentTable {
         lastSerial = max(lastSerial, next - 1)
     }
 
+    /// Adds a file that is not a segment to the log. Returns its serial; nil if there is no space.
+    mutating func addFile(_ content: MemorySegment, length: Int) -> UInt64? {
+        lastSerial += 1
+        guard segmentLog?.begin(lastSerial, content) == true else { return nil }
+        unpersisted.add(content, serial: lastSerial, length: length)
+        unpersisted.splitOpenSegments(states)
+        return lastSerial
+    }
+
     var hasUnpersisted: Bool { !unpersisted.entries.isEmpty }
 
     /// Passes all bytes not yet written to the log to `body`, and marks them as persisted.
@@ -441,8 +441,7 @@ extension SegmentTable {
         return number
     }
 
-    /// Schedules a segment from a previous boot for deletion from the write-ahead log, because the
-    /// store does not use it in place.
+    /// Schedules a file that holds none of the table's segments for deletion from the log.
     mutating func discard(_ serial: UInt64) {
         lastSerial = max(lastSerial, serial)
         freed.append(serial)

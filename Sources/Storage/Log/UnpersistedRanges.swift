@@ -23,6 +23,11 @@ struct UnpersistedRanges {
             Entry(number: number, serial: state.serial, segment: segment, start: state.tail))
     }
 
+    /// Adds the content of a file that has no segment number.
+    mutating func add(_ content: MemorySegment, serial: UInt64, length: Int) {
+        entries.append(Entry(number: 0, serial: serial, segment: content, start: 0, end: length))
+    }
+
     /// Ends the range of a segment that is being freed.
     mutating func end(_ number: Int, at tail: Int) {
         guard let last = entries.lastIndex(where: { $0.number == number }) else { return }

@@ -59,6 +59,8 @@ package struct PersistedSegment: Sendable {
     private(set) var holes: [Range<Int>] = []
     /// The markers that describe the order of the log's files and its syncs.
     private(set) var markers: [(offset: Int, marker: LogMarker)] = []
+    /// The dictionary that the file holds instead of keys, if at least one copy is intact.
+    package private(set) var dictionary: ValueDictionary?
 
     /// Scans the entire segment and validates each record's checksum.
     package init(serial: UInt64, segment: MemorySegment, isCold: Bool = false) {
@@ -70,12 +72,13 @@ package struct PersistedSegment: Sendable {
         var batches: [Range<Int>] = []
         while offset < bytes.count {
             let rest = UnsafeRawBufferPointer(rebasing: bytes[offset...])
-            if let record = RecordView.validated(rest, checkingCRC: true) {
+            if let record = RecordView.validated(rest, checkingCRC: true, isStored: true) {
                 if offset > tail { corrupt.append(tail..<offset) }
                 switch LogMarker(record) {
                 case nil: break
                 case .batch(let size): batches.append(offset..<offset + record.size + size)
                 case .padding: holes.append(offset..<offset + record.size)
+                case .dictionary(let copy): dictionary = copy
                 case let marker?: markers.append((offset, marker))
                 }
                 offset += record.size
@@ -120,6 +123,13 @@ package struct SegmentRestoreResult: Sendable {
         tornBytes += other.tornBytes
         latest = max(latest, other.latest)
         metadataRecords += other.metadataRecords
+    }
+
+    /// Extends the last corrupt range to a record whose dictionary is lost.
+    fileprivate mutating func addUnreadable(_ record: RecordView, of segment: PersistedSegment) {
+        let offset = segment.offset(of: record)
+        let last = corrupt.count > segment.corrupt.count ? corrupt.popLast() : nil
+        corrupt.append((last?.lowerBound ?? offset)..<offset + record.size)
     }
 
     /// Adds a record to the result. Returns false for a metadata record, which belongs to no key.
@@ -191,7 +201,9 @@ extension RecordStore {
 
     /// The dead-record bitmap of every persisted segment by serial number, including segments with
     /// no dead records.
-    package var deadRecords: [UInt64: DeadRecordBitmap] { segments.deadRecords }
+    package var deadRecords: [UInt64: DeadRecordBitmap] {
+        dictionaries.files.reduce(into: segments.deadRecords) { $0[$1] = DeadRecordBitmap() }
+    }
 
     /// The serial number of the next segment, which is higher than all used so far.
     package var nextSerial: UInt64 { segments.nextSerial }
@@ -227,7 +239,11 @@ extension RecordStore {
                 guard !dead.contains(persisted.offset(of: record)), outcome.add(record) else {
                     continue
                 }
-                _ = merge(record, hash: index.hash(of: record), isCopy: true)
+                if let record = original(of: record) {
+                    _ = merge(record, hash: index.hash(of: record), isCopy: true)
+                } else {
+                    outcome.addUnreadable(record, of: persisted)
+                }
             }
             segments.discard(persisted.serial)
             return outcome
@@ -236,12 +252,14 @@ extension RecordStore {
         found.reserveCapacity(Self.adoptBatchSize)
         for record in persisted.patchedRecords {
             let offset = persisted.offset(of: record)
-            if !dead.contains(offset), outcome.add(record) {
+            let isLive = !dead.contains(offset) && outcome.add(record)
+            if isLive, !lacksDictionary(for: record) {
                 let hash = index.hash(of: record)
                 index.prefetchDirectory(hash)
                 found.append((record, hash))
                 if found.count == Self.adoptBatchSize { adopt(&found, of: persisted, number) }
             } else {
+                if isLive { outcome.addUnreadable(record, of: persisted) }
                 markDead(RecordAddress(segment: number, offset: offset), record.size)
             }
         }
@@ -308,7 +326,11 @@ extension RecordStore {
         }
         for (record, hash) in found {
             let address = RecordAddress(segment: number, offset: persisted.offset(of: record))
-            if !index(record, hash, at: address) { markDead(address, record.size) }
+            if !index(record, hash, at: address) {
+                markDead(address, record.size)
+            } else if record.isCompressed {
+                dictionaries.count(record, by: 1)
+            }
         }
         found.removeAll(keepingCapacity: true)
     }

@@ -64,7 +64,9 @@ extension RecordStore {
     mutating func compactColdRecord() -> Int? {
         guard isVictimResident() else { return nil }
         let start = RecordAddress(segment: compactor.victim, offset: compactor.position)
-        guard let record = RecordView.validated(segments.writtenBytes(at: start), checkingCRC: true)
+        guard
+            let record = RecordView.validated(
+                segments.writtenBytes(at: start), checkingCRC: true, isStored: true)
         else { return salvage(compactor.victim) }
         let size = record.size
         if !segments.states[start.segment].dead.contains(start.offset) {
@@ -158,13 +160,13 @@ extension RecordStore {
         return corruptOnDisk
     }
 
-    /// Returns the record of a key for a caller that will read its value. A spilled record is
-    /// verified first; if it is corrupt, it is removed and the result is nil.
+    /// Returns the record of a key for a caller that will read its value. It is verified if it was
+    /// spilled, and decompressed. If it is corrupt, it is removed and the result is nil.
     package mutating func load(
         _ key: UnsafeRawBufferPointer, _ hash: KeyHash
     ) -> RecordView? {
         guard let record = read(key, hash) else { return nil }
-        if record.isFullRecordValid { return record }
+        if let original = original(of: record) { return original }
         if let slot = index.slot(of: key, hash, segments.bases) {
             dropCorrupt(RecordAddress(slot: slot.pointee), hash)
         }

@@ -26,14 +26,14 @@ extension RecordView {
     @inline(__always)
     var footprint: Int { isStub ? stubSize : size }
 
-    private var stubEnd: Int { valueStart + 16 }
+    private var stubEnd: Int { valueStart + (isCompressed ? Self.compressionHeaderSize : 0) + 16 }
 
     /// The size of this record's stub, in bytes.
     var stubSize: Int { (stubEnd + 7) & ~7 }
 
     /// Writes a stub for this record, which must be a full record stored at `address`.
     func writeStub(at destination: UnsafeMutableRawPointer, of address: RecordAddress) {
-        destination.copyMemory(from: start, byteCount: valueStart)
+        destination.copyMemory(from: start, byteCount: stubEnd - 16)
         destination.storeBytes(
             of: (flags | RecordLayout.isStub).littleEndian, toByteOffset: RecordLayout.flags,
             as: UInt16.self)
@@ -48,7 +48,7 @@ extension RecordView {
     /// Whether the stored checksum matches the record's bytes.
     var hasValidChecksum: Bool {
         checksum
-            == RecordWriter.checksum(start, valueStart + valueLength)
+            == RecordWriter.checksum(start, contentEnd)
     }
 
     /// A tombstone with the maximum value length, returned in place of a record with a corrupt
@@ -75,7 +75,7 @@ extension RecordView {
     package var isFullRecordValid: Bool {
         guard isStub else { return true }
         let full = coldRecord
-        return full.keyLength == keyLength && full.valueLength == valueLength
+        return full.keyLength == keyLength && full.storedLength == storedLength
             && full.clock == clock && full.hasValidChecksum
     }
 }

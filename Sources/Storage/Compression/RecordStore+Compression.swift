@@ -1,0 +1,236 @@
+import GrepvineCompression
+import GrepvineDistCore
+
+/// Compression as a tier of the store (design decision 0134). A compressed copy replaces a record
+/// in the way that compaction moves one, so versions and digests do not change.
+extension RecordStore {
+    /// The memory use above which writes compress, so that nothing is evicted, spilled or refused
+    /// because the worker is behind.
+    private var inlineThreshold: Int {
+        configuration.evictsOrSpills ? evictionThresholds.soft : capacity - capacity / 32
+    }
+
+    var isCompressing: Bool {
+        configuration.compression == .always
+            || configuration.compression == .whenScarce && usedBytes > capacity / 3 * 2
+    }
+
+    /// The number of the segment being compressed; 0 if there is none or it has left memory.
+    var compressionVictim: Int {
+        let (number, serial) = compressor.victim
+        guard number != 0, segments.states[number].serial == serial else { return 0 }
+        return segments.states[number].isCold ? 0 : number
+    }
+
+    /// Frees and retires dictionaries, and finds new work. Call about ten times per second.
+    package mutating func tickCompression() {
+        decompressor.trim()
+        let current = compressionVictim == 0 ? nil : compressor.dictionaryID
+        for file in dictionaries.removeUnused(except: current) { segments.discard(file) }
+        if dictionaries.all[id: compressor.dictionaryID] == nil { compressor.forgetDictionary() }
+        guard isCompressing else { return }
+        (compressor.ticks, compressor.exhaustedAt) = (compressor.ticks + 1, 0)
+        // The accessed bits are cleared every 100 seconds, unless the eviction scan does that.
+        let partition = Partition(number: UInt16(compressor.ticks % Partition.count))
+        if !configuration.evictsOrSpills {
+            index.forEachSlot(in: partition) { $0.pointee &= ~KeyIndex.accessedBit }
+        }
+        guard compressor.ticks % 8 == 0 else { return }
+        let hasRetired = dictionaries.retireObsolete()
+        if hasRetired { compressor.forgetDictionary() }
+        let minBytes = configuration.minCompressionBytes
+        for number in segments.states.indices where !segments.states[number].isFree {
+            let tail = segments.states[number].tail
+            segments.updateCompression(number) {
+                if hasRetired || partition.number == 0 && ($0.hasSkipped || $0.wasOverwritten) {
+                    $0.restart()
+                }
+                if hasRetired || tail - $0.ready >= minBytes { $0.ready = tail }
+            }
+        }
+    }
+
+    /// Returns the next job for the worker, whose result goes to `apply`; nil if there is none.
+    package mutating func nextCompressionJob() -> CompressionJob? {
+        nextJob(
+            of: min(CompressionState.batchBytes, segments.maxSegmentSize / 4),
+            mayBegin: isCompressing, isUrgent: usedBytes > inlineThreshold - capacity / 16)
+    }
+
+    /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
+    @inline(__always)
+    package mutating func compress(toFit size: Int) {
+        if usedBytes + size > inlineThreshold, compressor.exhaustedAt != segments.nextSerial,
+            configuration.compression != .off
+        {
+            compressInline(toFit: size)
+        }
+    }
+
+    @inline(never)
+    private mutating func compressInline(toFit size: Int) {
+        var budget = CompressionState.inlineAllowance + size * CompressionState.inlineRatio
+        let batch = min(CompressionState.inlineBatchBytes, segments.maxSegmentSize)
+        while budget > 0, usedBytes + size > inlineThreshold {
+            guard let job = nextJob(of: batch, mayBegin: true, isUrgent: true) else {
+                compressor.exhaustedAt = segments.nextSerial
+                return
+            }
+            apply(job.run())
+            budget -= job.cost + 1
+            if case .batch = job.work { compressor.inlineBytes += UInt64(job.cost) }
+        }
+    }
+
+    private mutating func nextJob(of bytes: Int, mayBegin: Bool, isUrgent: Bool) -> CompressionJob?
+    {
+        let hasSpace = segmentLog?.isOutOfSpace != true
+        if !hasSpace || !segments.states[compressionVictim].awaitsCompression {
+            if hasSpace, compressor.probedEnd > 0 { segments.sealIfMostlyDead(compressionVictim) }
+            let next = mayBegin && hasSpace ? nextToCompress(isUrgent: isUrgent) : 0
+            (compressor.victim, compressor.probedEnd) = ((next, segments.states[next].serial), 0)
+        }
+        let number = compressionVictim
+        guard let segment = segments.states[number].snapshot(dictionaries.all) else { return nil }
+        let start = segments.states[number].compression.examined
+        let (work, cost) =
+            if start < compressor.probedEnd,
+                let dictionary = dictionaries.all[id: compressor.dictionaryID]
+            {
+                batch(in: number, from: start, bytes: bytes, dictionary)
+            } else {
+                probe(start..<min(segment.tail, start + CompressionState.probeBytes))
+            }
+        return CompressionJob(
+            number: number, segment: segment, retired: dictionaries.retired, work: work, cost: cost)
+    }
+
+    /// Returns the oldest segment with records to examine, or 0. Values that are being read follow
+    /// when there is no such segment and memory is nearly full.
+    private mutating func nextToCompress(isUrgent: Bool) -> Int {
+        if let number = oldestSegment(where: { $0.awaitsCompression }) { return number }
+        guard isUrgent,
+            let number = oldestSegment(where: { $0.compression.hasSkipped && !$0.isOpen })
+        else { return 0 }
+        segments.updateCompression(number) { $0.restart(includingRead: true) }
+        return number
+    }
+
+    private func oldestSegment(where isDue: (SegmentState) -> Bool) -> Int? {
+        let (states, busy) = (segments.states, compactor.victim)
+        return states.indices.filter { !states[$0].isCold && $0 != busy && isDue(states[$0]) }
+            .min { states[$0].queuePosition < states[$1].queuePosition }
+    }
+
+    private func probe(_ range: Range<Int>) -> (CompressionJob.Work, cost: Int) {
+        let active = dictionaries.active
+        let cost = range.count / CompressionState.scanSpeedup
+        if !compressor.training.isDue, let current = active[id: compressor.dictionaryID] {
+            return (.probe(range, candidates: [current], newSize: 0), cost)
+        }
+        let size = min(BlockDictionary.maxSize, capacity / 128)
+        let hasRoom =
+            dictionaries.all.count < DictionaryTable.maxCount
+            && dictionaries.statistics.dictionaryBytes + size <= capacity / 24
+        return (.probe(range, candidates: [.empty] + active, newSize: hasRoom ? size : 0), cost)
+    }
+
+    /// Selects the next records of the victim, and counts them as examined.
+    private mutating func batch(
+        in number: Int, from start: Int, bytes: Int, _ dictionary: ValueDictionary
+    ) -> (CompressionJob.Work, cost: Int) {
+        var progress = segments.states[number].compression
+        let sparesRead = configuration.compression != .always && !progress.includesRead
+        var (offsets, cost) = ([Int](), 0)
+        while progress.examined < min(compressor.probedEnd, start + bytes), cost < bytes {
+            var group = group(in: number, from: progress.examined)
+            progress.examined = group.end
+            for position in 0..<group.count {
+                let (address, hash) = group[position]
+                let record = segments.bases.record(address)
+                guard record.needsCompression(retired: dictionaries.retired),
+                    let slot = index.slot(at: address, hash)
+                else { continue }
+                if sparesRead, !record.isCompressed, slot.pointee & KeyIndex.accessedBit != 0 {
+                    progress.hasSkipped = true
+                } else {
+                    offsets.append(address.offset)
+                    cost += record.originalSize
+                }
+            }
+        }
+        segments.updateCompression(number) { $0 = progress }
+        return (
+            .batch(offsets, dictionary),
+            max(cost, (progress.examined - start) / CompressionState.scanSpeedup)
+        )
+    }
+
+    /// Applies the result of a job, as far as its records are still current.
+    package mutating func apply(_ result: CompressionJob.Result) {
+        let number = result.job.number
+        guard segments.states.indices.contains(number),
+            segments.states[number].segment?.base
+                == .init(mutating: result.job.segment.bytes.baseAddress)
+        else { return }
+        switch result.job.work {
+        case .probe(let range, let candidates, _):
+            // A write may have probed the same records meanwhile.
+            guard number == compressionVictim, compressor.probedEnd <= range.lowerBound,
+                segments.states[number].compression.examined == range.lowerBound
+            else { return }
+            applyProbe(result, among: candidates)
+        case .batch(_, let dictionary):
+            let deadBytes = segments.deadBytes
+            if dictionaries.all[id: dictionary.id]?.content !== dictionary.content
+                || !install(result)
+            {
+                segments.updateCompression(number) { $0.hasSkipped = true }
+            }
+            compactInProportion(to: max(0, segments.deadBytes - deadBytes))
+        }
+    }
+
+    private mutating func applyProbe(
+        _ result: CompressionJob.Result, among candidates: [ValueDictionary]
+    ) {
+        guard let chosen = result.dictionary else {
+            guard compressor.training.recordFailure(of: result.valueBytes) else { return }
+            return segments.updateCompression(result.job.number) { $0.examined = result.end }
+        }
+        let isNew = candidates[id: chosen.id] == nil && add(chosen)
+        compressor.training.recordSuccess(of: result.valueBytes, hasImproved: isNew)
+        compressor.dictionaryID = (dictionaries.active[id: chosen.id] ?? .empty).id
+        compressor.probedEnd = result.end
+    }
+
+    /// Replaces records with their compressed copies. Returns false if space ran out.
+    private mutating func install(_ result: CompressionJob.Result) -> Bool {
+        let (number, serial) = (result.job.number, result.job.segment.serial)
+        let queue: SegmentCategory = segments.states[number].queue == .main ? .main : .compressed
+        return result.records.withUnsafeBytes { records in
+            var position = 0
+            for offset in result.offsets where segments.states[number].serial == serial {
+                let copy = RecordView(start: records.baseAddress.unsafelyUnwrapped + position)
+                position += copy.size
+                let (from, hash) = (RecordAddress(segment: number, offset: offset), hash(of: copy))
+                guard let slot = index.slot(at: from, hash) else { continue }
+                guard let to = segments.append(copy.size, to: queue) else { return false }
+                segments.bases.pointer(to).copyMemory(from: copy.start, byteCount: copy.size)
+                let stored = segments.bases.record(from)
+                partitions[hash.tableNumber].resize(from: stored.size, to: copy.size)
+                totals.resize(from: stored.size, to: copy.size)
+                if stored.isCompressed { dictionaries.count(stored, by: -1) }
+                dictionaries.count(copy, by: 1)
+                replace(slot, stored, by: to)
+            }
+            return true
+        }
+    }
+}
+
+extension SegmentState {
+    var awaitsCompression: Bool {
+        holdsFullRecords && !isCold && compression.examined < (isOpen ? compression.ready : tail)
+    }
+}
