@@ -31,7 +31,8 @@ def serving(system, policy="batch", memory="2g"):
         with Valkey(SERVER) as group:
             yield group.add("--appendonly", "yes", "--appendfsync", POLICIES[policy])
     else:
-        with Cluster("--fsync", policy, "--max-memory", memory, persistent=True) as cluster:
+        with Cluster("--fsync", policy, "--max-memory", memory, "--value-compression", "off",
+                     persistent=True) as cluster:
             yield cluster.start(1)[0]
 
 

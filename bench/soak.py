@@ -24,7 +24,7 @@ from support.comparison import argument_parser, print_table, run
 from support.soak_clients import CONNECTION_ERRORS, Ballast, Client, EvictionWindow, Worker
 
 CYCLE, FULL_PHASE = 300, 110
-FLAGS = ("--max-memory", "64m", "--eviction", "s3fifo")
+FLAGS = ("--max-memory", "64m", "--eviction", "s3fifo", "--value-compression", "off")
 # The changes of members, by cycle and phase.
 CHANGES = {(2, "calm"): "join", (4, "full"): "leave", (6, "full"): "join", (8, "calm"): "leave"}
 RESOURCES = ("memory MB", "disk MB", "open files")

@@ -52,7 +52,8 @@ extension ClusterTests {
 
         @Test("switching on eviction needs a confirmation if it would delete keys")
         func destructiveChange() async throws {
-            try await ProcessCluster.run(arguments: ["--max-memory", "16m"]) { cluster in
+            let arguments = ["--max-memory", "16m", "--value-compression", "off"]
+            try await ProcessCluster.run(arguments: arguments) { cluster in
                 let (redis, value) = (try cluster.redis(0), String(repeating: "x", count: 20_000))
                 for index in 0..<700 { _ = try redis.call("SET", "k\(index)", value) }
                 let refused = try await Self.tool("config set eviction s3fifo", at: 0, cluster)

@@ -19,6 +19,7 @@ extension ClusterTests {
                 for index in 0..<3 {
                     cluster.plans[index].arguments += [
                         "--data", cluster.directory.path + "/data\(index)", "--max-memory", "16m",
+                        "--value-compression", "off",
                     ]
                     try cluster.start(index)
                 }

@@ -6,7 +6,9 @@ extension ClusterTests {
     @Suite("Eviction in a cluster loaded with three times its memory")
     struct Eviction {
         private static let limit = 16 << 20
-        private static let arguments = ["--max-memory", "16m", "--eviction", "s3fifo"]
+        private static let arguments = [
+            "--max-memory", "16m", "--eviction", "s3fifo", "--value-compression", "off",
+        ]
         private static let hot = 0..<50
 
         private static func metric(_ cluster: ProcessCluster, _ index: Int, _ name: String) throws

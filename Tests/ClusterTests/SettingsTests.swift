@@ -366,16 +366,21 @@ extension ClusterTests {
         func memoryLimit() async throws {
             try await ProcessCluster.run(1, arguments: ["--max-memory", "24m"]) { cluster in
                 let redis = try cluster.redis(0)
-                let value = String(repeating: "x", count: 100_000)
+                // Random text does not shrink, although the node tries to compress it.
+                let random = try #require(FileHandle(forReadingAtPath: "/dev/urandom"))
+                var first: String?
                 var written = 0
                 var refusal = RESPValue.ok
                 while refusal == .ok, written < 1000 {
-                    refusal = try redis.call("SET", "k\(written)", value)
+                    let value = try #require(try random.read(upToCount: 75_000))
+                    let text = value.base64EncodedString()
+                    first = first ?? text
+                    refusal = try redis.call("SET", "k\(written)", text)
                     if refusal == .ok { written += 1 }
                 }
                 try #require(refusal.text?.hasPrefix("OOM") == true, "\(refusal)")
                 try #require((100...250).contains(written), "\(written)")
-                try #require(try redis.call("GET", "k0").text == value)
+                try #require(try redis.call("GET", "k0").text == first)
                 try #require(try redis.call("DBSIZE").integer == Int64(written))
             }
         }

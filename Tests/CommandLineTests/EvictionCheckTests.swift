@@ -42,6 +42,7 @@ struct EvictionCheckTests {
         for (command, path) in commands {
             let node = try SingleNodeFixture {
                 $0.node.limits.maxMemory = 16 << 20
+                $0.node.limits.valueCompression = .off
                 $0.node.limits.eviction = .s3fifo
             }
             let run = await node.run(command, path)

@@ -167,7 +167,10 @@ struct ImportExportTests {
 
     @Test("an import that fills the node counts the documents of its failed batches")
     func fullNode() async throws {
-        let small = try SingleNodeFixture { $0.node.limits.maxMemory = 16 << 20 }
+        let small = try SingleNodeFixture {
+            $0.node.limits.maxMemory = 16 << 20
+            $0.node.limits.valueCompression = .off
+        }
         let text = String(repeating: "v", count: 20_000)
         let path = try lines(900) { _ in #"{"text":"\#(text)"}"# }
         let run = await small.run("import", path, "--retry-for", "0s")

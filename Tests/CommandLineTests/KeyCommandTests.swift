@@ -131,7 +131,10 @@ struct KeyCommandTests {
 
     @Test("load stops when the node is full and reports the reason and the unstored count")
     func full() async throws {
-        let node = try SingleNodeFixture { $0.node.limits.maxMemory = 16 << 20 }
+        let node = try SingleNodeFixture {
+            $0.node.limits.maxMemory = 16 << 20
+            $0.node.limits.valueCompression = .off
+        }
         let folder = try TemporaryFolder()
         for number in 0..<40 {
             try Data(count: 1 << 20).write(to: folder.url.appending(path: "\(number)"))

@@ -41,19 +41,26 @@ private struct Model {
 struct StoreModelTests {
     @Test(
         "the store agrees with the model on random sequences of operations",
-        arguments: 1...6 as ClosedRange<UInt64>)
+        arguments: 1...8 as ClosedRange<UInt64>)
     func random(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         // Odd seeds use a common hash tag, so that all keys share a partition. Every third seed
         // uses colliding hashes, so that pages overflow.
         let keys = (0..<400).map { Key(seed % 2 == 1 ? "{tag}\($0)" : "key-\($0)") }
         let store = TestStore(
-            seed: seed, hashMask: seed % 3 == 0 ? ~0xffff_ffff_fff0 : .max)
+            seed: seed, hashMask: seed % 3 == 0 ? ~0xffff_ffff_fff0 : .max,
+            compression: seed > 6 ? .always : .off)
+        var job: CompressionJob?
         var model = Model()
         var now = WallTime(milliseconds: 1000)
         var pinned: (snapshots: [SegmentSnapshot], records: [Record]) = ([], [])
         for step in 0..<3000 {
             now = now + .milliseconds(1)
+            if step % 3 == 0 {
+                if let job { store.store.apply(job.run()) }
+                store.store.tickCompression()
+                job = store.store.nextCompressionJob()
+            }
             switch UInt64.random(in: 0..<100, using: &generator) {
             case 0..<80:
                 let record = Self.record(keys, step, now, &generator)
@@ -81,6 +88,7 @@ struct StoreModelTests {
         store.store.expire(budget: .max, now: now)
         #expect(store.scanned().byKey == model.normalized(now))
         #expect(store.liveKeys == model.normalized(now).count { $0.kind == .value })
+        #expect((store.compression.values > 0) == (seed > 6))
         store.store.removeAll()
         #expect(store.scanned().isEmpty && store.snapshot().isEmpty)
         #expect(store.statistics.liveBytes == 0 && store.statistics.deadBytes == 0)
@@ -128,7 +136,7 @@ struct StoreModelTests {
                     keyLength: $1.key.bytes.count, valueLength: $1.value.count,
                     expires: $1.expiry != nil)
         }
-        #expect(statistics.liveBytes == live)
+        #expect(statistics.originalBytes == live)
         let partitions = Set(model.records.keys.map(Partition.init(of:)))
         for partition in partitions {
             #expect(store.digest(of: partition) == model.digest(of: partition))

@@ -8,13 +8,15 @@ final class TestStore {
 
     init(
         seed: UInt64 = 1, segmentSize: Int = 8192, memoryLimit: Int? = nil, evicts: Bool = false,
-        historySize: Int? = nil, pageLines: Int = 2, hashMask: UInt64 = .max
+        historySize: Int? = nil, pageLines: Int = 2, hashMask: UInt64 = .max,
+        compression: CompressionMode = .off
     ) {
-        store = RecordStore(
-            configuration: StoreConfiguration(
-                segmentSize: evicts ? 32 << 20 : segmentSize, firstSegmentSize: 4096,
-                memoryLimit: memoryLimit, evicts: evicts, evictionHistorySize: historySize,
-                seed: seed, pageLines: pageLines, hashMask: hashMask))
+        var configuration = StoreConfiguration(
+            segmentSize: evicts ? 32 << 20 : segmentSize, firstSegmentSize: 4096,
+            memoryLimit: memoryLimit, evicts: evicts, evictionHistorySize: historySize,
+            seed: seed, pageLines: pageLines, hashMask: hashMask)
+        (configuration.compression, configuration.minCompressionBytes) = (compression, 1)
+        store = RecordStore(configuration: configuration)
     }
 
     var statistics: StoreStatistics { store.statistics }
@@ -27,12 +29,17 @@ final class TestStore {
     }
 
     func record(_ key: Key) -> Record? {
-        key.bytes.withUnsafeBytes { store.find($0, hash(key))?.record }
+        key.bytes.withUnsafeBytes { original(store.find($0, hash(key))) }
     }
 
     /// Reads a record as a client does, which marks it as recently used.
     func read(_ key: Key) -> Record? {
-        key.bytes.withUnsafeBytes { store.read($0, hash(key))?.record }
+        key.bytes.withUnsafeBytes { original(store.read($0, hash(key))) }
+    }
+
+    private func original(_ stored: RecordView?) -> Record? {
+        guard let stored else { return nil }
+        return store.original(of: stored)?.record
     }
 
     func evictRecord(of key: Key, upTo version: Version) -> Bool {
@@ -129,7 +136,7 @@ final class TestStore {
         var cursor: UInt64? = 0
         while let position = cursor {
             cursor = store.scan(from: position, in: partition, limit: limit) {
-                found.append($0.record)
+                if let record = original($0) { found.append(record) }
                 return true
             }
         }
@@ -140,9 +147,12 @@ final class TestStore {
 extension [SegmentSnapshot] {
     var records: [Record] {
         var found: [Record] = []
+        let decompressor = RecordDecompressor()
         for segment in self {
             segment.forEachRecord {
-                found.append($0.record)
+                if let original = decompressor.original(of: $0, segment.dictionaries) {
+                    found.append(original.record)
+                }
                 return true
             }
         }

@@ -91,9 +91,9 @@ struct ValidationTests {
         let end = value + record.value.count
         let flags = bytes[RecordLayout.flags + 1]
         let wrong: [(position: Int, byte: UInt8)] = [
-            // A tombstone with a value, a stub, and an unknown flag.
+            // A tombstone with a value, a stub, a compressed value, and an unknown flag.
             (RecordLayout.flags + 1, flags | 1 << 2), (RecordLayout.flags + 1, flags | 1 << 4),
-            (RecordLayout.flags + 1, flags | 1 << 5),
+            (RecordLayout.flags + 1, flags | 1 << 5), (RecordLayout.flags + 1, flags | 1 << 6),
             // An expiry without its flag, and a negative expiry.
             (RecordLayout.flags + 1, flags & ~(1 << 3)), (value - 1, 0x80),
             (RecordLayout.flags, bytes[RecordLayout.flags] ^ 1),
