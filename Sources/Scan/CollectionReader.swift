@@ -24,11 +24,12 @@ struct CollectionReader {
     private(set) var chunkBytes = 0
     private let layout: CollectionTextLayout
 
-    /// Returns nil if the record is an invalid root.
+    /// Returns nil if the record is corrupt or an invalid root.
     init?(_ record: RecordView, _ locator: inout RecordLocator) {
         (key, version) = (Key(Array(record.key)), record.version)
         type = record.contentType.unchunked
-        let bytes = Array(record.value)
+        guard let original = locator.original(of: record) else { return nil }
+        let bytes = Array(original.value)
         if record.contentType.isChunked {
             guard let layout = CollectionTextLayout(.init(record.contentType, bytes))
             else { return nil }

@@ -26,7 +26,11 @@ struct DocumentScanner {
     private var collections = CollectionCandidates()
     private var locator: RecordLocator
     var work = SearchStats()
-    /// The serial number of a segment that is corrupt on disk. When set, matches may be missing.
+    /// The bytes that compression saves in the indexed records and in those visited without index.
+    var savedBytes = 0
+    /// The forms of the last value for which `inspect` had to probe.
+    var probedForms: ValueForms?
+    /// The serial number of a corrupt segment. When set, matches may be missing.
     var corruptSegment: UInt64? { corruptScannedSegment ?? locator.corruptSegment }
     private var corruptScannedSegment: UInt64?
     /// Whether the scan used up its byte budget before it finished.
@@ -37,6 +41,8 @@ struct DocumentScanner {
     /// counts in full when its collection is searched. A search with a limit searches few of them.
     let countsChunksWhenSearched: Bool
     let decodesValues: Bool
+    /// Whether the results are the same for any value.
+    private let ignoresValues: Bool
     private let ignoresEscapedQuotes: Bool
     private let target: GrepQuery.Target
     private let requiresMatchingLine: Bool
@@ -60,6 +66,8 @@ struct DocumentScanner {
         countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine
         hasFilter = task.query.filter.jsonPath != nil
         (decodesValues, target) = (task.query.decodesValues, task.query.target)
+        ignoresValues =
+            task.query.target == .keys || !task.query.decodesValues && task.query.binary == .text
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
         ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
         elementPrefilter = matcher.elementPrefilter
@@ -109,7 +117,7 @@ struct DocumentScanner {
     ///
     /// - Parameters:
     ///   - forms: The forms of the value, if they are known.
-    ///   - slices: The only ranges of the segment that may hold a matching line, or nil to search
+    ///   - slices: The only ranges of the value that may hold a matching line, or nil to search
     ///     the entire value.
     mutating func inspect(
         _ record: RecordView, of segment: borrowing SegmentSnapshot, forms: ValueForms? = nil,
@@ -117,29 +125,55 @@ struct DocumentScanner {
     ) -> MatchedDocument? {
         guard hasBudgetLeft(), verifyIntegrity(record, of: segment) else { return nil }
         if target == .keys { return inspectKey(of: record) }
-        if slices == nil { work.scannedBytes += UInt64(record.size) }
-        let forms = decodesValues ? forms ?? record.valueForms : .plain
+        if slices == nil { work.scannedBytes += UInt64(record.originalSize) }
+        if ignoresValues {
+            if !record.holdsElements { work.documents += 1 }
+            return MatchedDocument(record: record, lineCount: 1)
+        }
+        if target == .unreadableValues, let forms, forms != .encoded { return nil }
+        guard let original = locator.original(of: record) else { return nil }
+        let forms = decodesValues ? forms ?? probe(original) : .plain
+        let value = original.value
         if target == .unreadableValues, forms != .encoded { return nil }
-        if record.holdsElements { return inspectElements(record, forms) }
+        if record.holdsElements { return inspectElements(record, value, forms) }
         work.documents += 1
         if forms != .plain, forms != .quoted || !ignoresEscapedQuotes,
-            needsDecoding(record, forms, slices, of: segment)
+            needsDecoding(value, forms, slices)
         {
             return MatchedDocument(record: record, lineCount: 1, forms: forms)
         }
         if forms == .encoded { return nil }
-        if sample != nil { learn(from: record) }
+        if sample != nil { learn(from: value) }
         guard requiresMatchingLine else {
-            return matcher.hasMatch(in: record.value.bytes)
+            return matcher.hasMatch(in: value.bytes)
                 ? MatchedDocument(record: record, lineCount: 1) : nil
         }
         let lineCount =
-            if let slices { countLines(in: slices, of: segment) } else {
-                matcher.count(in: record.value, upTo: maxLines)
+            if let slices { countLines(in: slices, of: value) } else {
+                matcher.count(in: value, upTo: maxLines)
             }
-        guard lineCount > 0, !hasFilter || matcher.passesFilter(record.value.bytes)
+        guard lineCount > 0, !hasFilter || matcher.passesFilter(value.bytes)
         else { return nil }
         return MatchedDocument(record: record, lineCount: lineCount)
+    }
+
+    private mutating func probe(_ record: RecordView) -> ValueForms {
+        let forms = record.valueForms
+        probedForms = forms
+        return forms
+    }
+
+    /// Returns the text from which a string's hit is built, or nil if it is corrupt. The text is
+    /// valid until the next record is read.
+    @inline(__always)
+    mutating func text(of record: RecordView) -> UnsafeRawBufferPointer? {
+        if ignoresValues { return UnsafeRawBufferPointer(start: record.start, count: 0) }
+        return locator.original(of: record)?.value
+    }
+
+    mutating func trimBuffers() {
+        matcher.trimBuffers()
+        locator.decompressor.trim()
     }
 
     private mutating func inspectKey(of record: RecordView) -> MatchedDocument? {
@@ -154,60 +188,56 @@ struct DocumentScanner {
     /// match in another string.
     @inline(never)
     private mutating func needsDecoding(
-        _ record: RecordView, _ forms: ValueForms, _ slices: [Range<Int>]?,
-        of segment: borrowing SegmentSnapshot
+        _ value: UnsafeRawBufferPointer, _ forms: ValueForms, _ slices: [Range<Int>]?
     ) -> Bool {
         if let slices {
-            let bytes = segment.bytes
-            if forms == .encoded, countLines(in: slices, of: segment) > 0 { return true }
-            return slices.contains { matcher.respell(.init(rebasing: bytes[$0])) != nil }
+            if forms == .encoded, countLines(in: slices, of: value) > 0 { return true }
+            return slices.contains { matcher.respell(.init(rebasing: value[$0])) != nil }
         }
-        guard forms == .encoded else { return matcher.respell(record.value) != nil }
-        let decoded = DecodedValue(record.value)
+        guard forms == .encoded else { return matcher.respell(value) != nil }
+        let decoded = DecodedValue(value)
         work.scannedBytes += UInt64(decoded.size)
         bytesUntilPoll -= decoded.failures.isEmpty ? decoded.size : Self.pollInterval
         return !decoded.failures.isEmpty || matcher.textToSearch(in: decoded) != nil
     }
 
     private mutating func countLines(
-        in slices: [Range<Int>], of segment: borrowing SegmentSnapshot
+        in slices: [Range<Int>], of value: UnsafeRawBufferPointer
     ) -> Int {
         var count = 0
         for slice in slices where count < maxLines && !matcher.isStopped {
             work.scannedBytes += UInt64(slice.count)
-            let lines = UnsafeRawBufferPointer(rebasing: segment.bytes[slice])
+            let lines = UnsafeRawBufferPointer(rebasing: value[slice])
             count += matcher.count(in: lines, upTo: maxLines - count)
         }
         return count
     }
 
     /// Returns a small collection or a root that may match, and notes a chunk that may.
-    private mutating func inspectElements(_ record: RecordView, _ forms: ValueForms)
-        -> MatchedDocument?
-    {
+    private mutating func inspectElements(
+        _ record: RecordView, _ value: UnsafeRawBufferPointer, _ forms: ValueForms
+    ) -> MatchedDocument? {
         var offset = 0
         if forms == .plain, let elementPrefilter {
-            guard
-                let candidate = elementPrefilter.next(
-                    in: record.value, from: 0, to: record.valueLength)
+            guard let candidate = elementPrefilter.next(in: value, from: 0, to: value.count)
             else { return nil }
             offset = candidate
         }
         guard record.contentType == .chunk else {
             return MatchedDocument(record: record, lineCount: 1)
         }
-        if countsChunksWhenSearched { work.scannedBytes -= UInt64(record.valueLength - offset) }
+        if countsChunksWhenSearched { work.scannedBytes -= UInt64(value.count - offset) }
         collections.add(chunk: record)
         return nil
     }
 
     /// Samples a value, and lets the matcher choose its literals once enough has been searched.
-    private mutating func learn(from record: RecordView) {
+    private mutating func learn(from value: UnsafeRawBufferPointer) {
         guard !task.query.selectsEveryDocument else {
             sample = nil
             return
         }
-        sample?.add(record.value)
+        sample?.add(value)
         guard work.scannedBytes >= Self.bytesBeforeAdapting, sample?.isFull == true,
             let sample = sample.take()
         else { return }

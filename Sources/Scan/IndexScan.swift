@@ -73,7 +73,7 @@ struct IndexScan {
                 if scanner.hasEnded { return false }
                 if let match { matches.append(match) }
             }
-            if scanner.isInterrupted(after: record.size, poll) { return false }
+            if scanner.isInterrupted(after: record.originalSize, poll) { return false }
         }
         isWindowOpen = false
         if segment.isCold {
@@ -124,7 +124,7 @@ struct IndexScan {
             scanner.work.candidateBlocks += 1
             return scanner.inspect(record, of: segment, forms: forms)
         }
-        let slices = candidateSlices(of: number)
+        let slices = candidateSlices(of: number, length: record.valueLength)
         scanner.work.candidateBlocks += UInt64(slices?.count ?? 1)
         if slices?.isEmpty != true,
             let match = scanner.inspect(record, of: segment, forms: forms, slices: slices)
@@ -136,10 +136,12 @@ struct IndexScan {
     }
 
     /// Returns the byte ranges of a document's candidate slices, or nil if the index is corrupt.
-    private func candidateSlices(of document: Int) -> [Range<Int>]? {
+    private func candidateSlices(of document: Int, length: Int) -> [Range<Int>]? {
         var slices: [Range<Int>] = []
         for block in index.sliceBlocks(of: document) where candidates.blocks.contains(block) {
-            guard let slice = index.slice(block) else { return nil }
+            guard let slice = index.slice(block), slice.range.upperBound <= length else {
+                return nil
+            }
             slices.append(slice.range)
         }
         return slices

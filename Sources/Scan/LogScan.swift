@@ -41,32 +41,28 @@ struct LogScan {
             let record = segment.record(at: offset)
             let isLive = !segment.isDead(at: offset) || segment.isCold && record.isCorruptSentinel
             offset += record.size
+            if record.isCompressed, lowerBound == nil {
+                scanner.savedBytes += record.originalSize - record.size
+            }
             if isLive, scanner.covers(record, of: segment), isInBounds(record) {
-                let forms = memo.map { Self.forms(of: record, at: start, $0) }
+                // Probing a plain value takes longer than searching it, so the memo keeps the
+                // result. Encoded values are probed every time.
+                let known = memo?[start] ?? 0
+                let forms = known == 0 ? nil : ValueForms(bits: known - 1)
                 let match = scanner.inspect(record, of: segment, forms: forms)
+                if known == 0, let probed = scanner.probedForms.take(), probed != .encoded {
+                    memo?.store(probed.rawValue + 1, at: start)
+                }
                 if scanner.hasEnded { return false }
                 if let match { add(match, to: &matches, poll) }
             }
-            if scanner.isInterrupted(after: record.size, poll) { return false }
+            if scanner.isInterrupted(after: record.originalSize, poll) { return false }
         }
         matches.sortByKey(poll)
         isFinished = upperBound == nil
         (offset, lowerBound, upperBound) = (start, upperBound, nil)
         wanted = min(wanted * Self.growthPerPass, 1 << 32)
         return true
-    }
-
-    /// Probing a plain value takes longer than searching it, so the memo keeps the result. Encoded
-    /// values are probed every time.
-    @inline(__always)
-    private static func forms(of record: RecordView, at offset: Int, _ memo: RecordMemo)
-        -> ValueForms
-    {
-        let known = memo[offset]
-        if known != 0 { return ValueForms(bits: known - 1) }
-        let forms = record.valueForms
-        if forms != .encoded { memo.store(forms.rawValue + 1, at: offset) }
-        return forms
     }
 
     @inline(__always)

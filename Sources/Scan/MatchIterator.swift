@@ -120,7 +120,8 @@ struct MatchIterator {
             index.segmentBytes <= segment.tail
         {
             covered = index.segmentBytes
-            scanner.work.indexedBytes += UInt64(covered)
+            scanner.work.indexedBytes += UInt64(index.originalBytes)
+            scanner.savedBytes += index.originalBytes - covered
             scanner.work.blocks += UInt64(index.blockCount)
             pending.append(runs.count)
             let scan = IndexScan(index, of: segment, plan, scanner.task)

@@ -13,9 +13,11 @@ struct RecordLocator {
     /// The roots and chunks in the bytes that no index covers.
     private var unindexed: [Key: Location] = [:]
     private var isPrepared = false
+    /// Shared by the copies of a forked search, which take turns on one thread.
+    let decompressor = RecordDecompressor()
     /// The position in `indexes` of the last record found. Its neighbours are often there too.
     private var lastIndex = 0
-    /// The serial number of a segment that is corrupt on disk. When set, a lookup may have failed.
+    /// The serial number of a corrupt segment. When set, a lookup may have failed.
     private(set) var corruptSegment: UInt64?
 
     init(_ snapshot: [SegmentSnapshot]) { self.snapshot = snapshot }
@@ -30,7 +32,8 @@ struct RecordLocator {
         }
     }
 
-    /// Returns the root or chunk with this key, or nil if the snapshot has no intact one.
+    /// Returns the root or chunk with this key, or nil if the snapshot has no intact one. A chunk
+    /// is valid until the next use of the locator.
     mutating func find(_ key: Key) -> RecordView? {
         prepare()
         guard let location = unindexed[key] ?? findIndexed(key) else { return nil }
@@ -40,7 +43,23 @@ struct RecordLocator {
             corruptSegment = segment.serial
             return nil
         }
-        return Self.isRootOrChunk(record) ? record : nil
+        return Self.isRootOrChunk(record) ? original(of: record) : nil
+    }
+
+    /// Returns a record of the snapshot with a readable value, or else sets `corruptSegment`. The
+    /// copy of a compressed record is valid until the next use of the locator.
+    @inline(__always)
+    mutating func original(of record: RecordView) -> RecordView? {
+        record.isCompressed ? decompress(record) : record
+    }
+
+    @inline(never)
+    private mutating func decompress(_ record: RecordView) -> RecordView? {
+        if let copy = decompressor.original(of: record, snapshot[0].dictionaries) { return copy }
+        let location = RecordLocation(of: record)
+        corruptSegment = snapshot.first { location.offset(in: $0) != nil }?.serial
+        precondition(corruptSegment != nil, "the record is not in the snapshot")
+        return nil
     }
 
     private static func isRootOrChunk(_ record: RecordView) -> Bool {

@@ -46,7 +46,7 @@ package struct SnapshotSearch {
             isTruncated = false
             var report = nextReport(shouldStop: shouldStop, shouldYield: shouldYield)
             (report.isTruncated, report.neededBytes) = (isTruncated, neededBytes)
-            scanner.matcher.trimBuffers()
+            scanner.trimBuffers()
             guard let corruptSegment = scanner.corruptSegment else {
                 return report
             }
@@ -132,7 +132,7 @@ package struct SnapshotSearch {
                     return .rejection(task.id, .unavailable)
                 }
                 if task.isInScope(record, scanner.selector) {
-                    scanner.work.scannedBytes += UInt64(record.size)
+                    scanner.work.scannedBytes += UInt64(record.originalSize)
                     if !record.holdsElements { scanner.work.documents += 1 }
                     search(record, into: &batch)
                 }
@@ -157,7 +157,8 @@ package struct SnapshotSearch {
     /// Statistics of the work done so far.
     var work: SearchStats {
         var work = scanner.work
-        let stored = task.snapshot.reduce(0) { $0 + UInt64($1.tail) }
+        let total: Int = task.snapshot.reduce(scanner.savedBytes) { $0 + $1.tail }
+        let stored = UInt64(clamping: total)
         if work.segments > 0 { work.skippedBytes = stored - min(stored, work.scannedBytes) }
         return work
     }
@@ -248,13 +249,19 @@ package struct SnapshotSearch {
             {
                 countLastHit(of: &batch)
             }
-        } else if wasScanned, scanner.matcher.needsOnlyLineCount(record.value) {
-            batch.hits.append(
-                key: record.key, version: record.version, matchingLines: match.lineCount)
-            countLastHit(of: &batch)
         } else {
+            // The value is decompressed only if the hit depends on it.
+            var text: UnsafeRawBufferPointer?
+            if task.query.binary != .text { text = scanner.text(of: record) }
+            if wasScanned, scanner.matcher.needsOnlyLineCount(text ?? .init(start: nil, count: 0)) {
+                batch.hits.append(
+                    key: record.key, version: record.version, matchingLines: match.lineCount)
+                countLastHit(of: &batch)
+                return true
+            }
+            guard let value = text ?? scanner.text(of: record) else { return true }
             let isHit = scanner.matcher.search(
-                record.value.bytes, key: record.key, version: record.version, after: task.position,
+                value.bytes, key: record.key, version: record.version, after: task.position,
                 hasPassedFilter: true, into: &batch.hits)
             if isHit { countLastHit(of: &batch) }
         }
@@ -272,11 +279,13 @@ package struct SnapshotSearch {
         _ record: RecordView, forms: ValueForms? = nil, into batch: inout Batch
     ) {
         let isHit =
-            record.holdsElements && task.query.target != .keys
-            ? scanner.searchCollection(record, for: task, wasScanned: false, into: &batch.hits)
-            : scanner.matcher.search(
-                value: record.value, forms: forms, key: record.key, version: record.version,
-                after: task.position, into: &batch.hits)
+            if record.holdsElements, task.query.target != .keys {
+                scanner.searchCollection(record, for: task, wasScanned: false, into: &batch.hits)
+            } else if let value = scanner.text(of: record) {
+                scanner.matcher.search(
+                    value: value, forms: forms, key: record.key, version: record.version,
+                    after: task.position, into: &batch.hits)
+            } else { false }
         if isHit { countLastHit(of: &batch) }
     }
 }

@@ -21,47 +21,63 @@ package struct TrigramIndexTask: Sendable {
     ) -> IndexBuildResult {
         let segment = order.snapshot
         var builder = SegmentIndexBuilder(segment.bytes, sliceSize: blockSize, in: buffers)
-        var offset = 0
+        let decompressor = RecordDecompressor()
+        defer { withExtendedLifetime(decompressor) {} }
+        let corruption = IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
+        var (offset, originalBytes, plainBytes) = (0, 0, 0)
         var nextCheck = Self.checkInterval
         while offset < segment.tail {
-            if offset >= nextCheck {
+            if originalBytes >= nextCheck {
                 if shouldStop() { return failureReport }
-                nextCheck = offset + Self.checkInterval
+                nextCheck = originalBytes + Self.checkInterval
             }
             let record = segment.record(at: offset)
-            guard segment.isIntact(record) else {
-                return IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
-            }
+            guard segment.isIntact(record) else { return corruption }
             if !record.isTombstone, !segment.isDead(at: offset) {
-                builder.add(Self.input(record, at: offset))
+                guard let original = decompressor.original(of: record, segment.dictionaries)
+                else { return corruption }
+                builder.add(Self.input(record, at: offset, forms: original.valueForms))
             }
             offset += record.size
+            originalBytes += record.originalSize
+            if !record.isCompressed { plainBytes += record.size }
         }
-        var decodedBytes = 0
+        var (decodedBytes, isCorrupt) = (0, false)
+        func read(at offset: Int) -> RecordView? {
+            let record = segment.record(at: offset)
+            let original =
+                segment.isIntact(record)
+                ? decompressor.original(of: record, segment.dictionaries) : nil
+            if original == nil { isCorrupt = true }
+            return original
+        }
         let parts = builder.finish(
-            maxBytes: maxIndexBytes(decodedBytes: decodedBytes),
+            maxBytes: maxIndexBytes(
+                plain: plainBytes, compressed: originalBytes - plainBytes, decoded: decodedBytes),
+            originalBytes: originalBytes,
             decode: { offset in
-                let record = segment.record(at: offset)
-                guard segment.isIntact(record) else { return ([], true) }
+                guard let record = read(at: offset) else { return ([], true) }
                 let decoded = record.textToIndex()
                 decodedBytes += max(
                     0, decoded.text.count - (record.holdsElements ? record.size : 0))
                 return decoded
-            }, shouldStop: shouldStop)
+            }, decompress: { offset in read(at: offset).map { Array($0.value) } ?? [] },
+            shouldStop: shouldStop)
         // The file may have been damaged during the build.
-        if segment.isCold, !Self.isIntact(segment) {
-            return IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
-        }
+        if isCorrupt || segment.isCold && !Self.isIntact(segment) { return corruption }
         guard let parts else { return failureReport }
         return IndexBuildResult(
             order: order,
             index: SerializedSearchIndex(parts: parts.all, covered: segment.tail, in: directory))
     }
 
-    /// Decoded text adds to the size that the index may have, but at most triples it.
-    private func maxIndexBytes(decodedBytes: Int) -> Int {
-        let text = order.snapshot.tail + min(decodedBytes, 2 * order.snapshot.tail)
-        return max(text / Self.bytesPerIndexByte, Self.minBlocksOfIndex * blockSize)
+    /// Returns the size that the index may have, given the original sizes of the records. Decoded
+    /// text counts up to twice the segment's size.
+    private func maxIndexBytes(plain: Int, compressed: Int, decoded: Int) -> Int {
+        let stored = order.snapshot.tail
+        let text = plain + min(decoded, 2 * stored)
+        let share = text / Self.bytesPerIndexByte + compressed / Self.compressedBytesPerIndexByte
+        return max(min(share, stored), Self.minBlocksOfIndex * blockSize)
     }
 
     private static func isIntact(_ segment: SegmentSnapshot) -> Bool {
@@ -73,20 +89,22 @@ package struct TrigramIndexTask: Sendable {
         return isIntact
     }
 
-    private static func input(_ record: RecordView, at offset: Int) -> IndexInput {
+    private static func input(_ record: RecordView, at offset: Int, forms: ValueForms) -> IndexInput
+    {
         let key = offset + RecordLayout.headerSize
-        let value = offset + record.valueStart
         let length = record.contentType == .chunkByName ? 0 : record.valueLength
+        let value = record.isCompressed && length > 0 ? 0 : offset + record.valueStart
         return IndexInput(
             record: offset..<offset + record.size, key: key..<key + record.keyLength,
             value: record.holdsElements ? nil : value..<value + length, partition: record.partition,
-            forms: record.valueForms)
+            forms: forms)
     }
 
     /// An index may take one byte for this many bytes of the segment, or the size of a few blocks
     /// if that is more.
     private static let (bytesPerIndexByte, minBlocksOfIndex) = (6, 8)
-    /// The number of bytes read between calls to `shouldStop`.
+    private static let compressedBytesPerIndexByte = 8
+    /// The number of original bytes read between calls to `shouldStop`.
     private static let checkInterval = 256 << 10
 
     /// The report for a task that could not be started or did not finish.

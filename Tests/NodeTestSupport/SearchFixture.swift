@@ -15,10 +15,15 @@ final class SearchFixture {
     private let blockSize: Int
     private(set) var attached = 0
 
-    init(segmentSize: Int = 1 << 14, blockSize: Int = 512, seed: UInt64 = 1) {
-        store = RecordStore(
-            configuration: StoreConfiguration(
-                segmentSize: segmentSize, firstSegmentSize: 4096, seed: seed))
+    init(
+        segmentSize: Int = 1 << 14, blockSize: Int = 512, seed: UInt64 = 1, compresses: Bool = false
+    ) {
+        var configuration = StoreConfiguration(
+            segmentSize: segmentSize, firstSegmentSize: 4096, seed: seed)
+        if compresses {
+            (configuration.compression, configuration.minCompressionBytes) = (.always, 1)
+        }
+        store = RecordStore(configuration: configuration)
         self.blockSize = blockSize
     }
 
@@ -59,6 +64,14 @@ final class SearchFixture {
         guard !tasks.isEmpty else { return }
         let report = tasks.removeFirst().run()
         if let index = report.index, store.attach(index, to: report.order) { attached += 1 }
+    }
+
+    /// Runs compression jobs until every record has been examined.
+    func compressAll() {
+        for _ in 0..<24 {
+            store.tickCompression()
+            while let job = store.nextCompressionJob() { store.apply(job.run()) }
+        }
     }
 
     /// Indexes every eligible segment.

@@ -10,7 +10,7 @@ import Testing
 
 /// A store and a `ChangeMatcher` whose clock advances by a fixed step whenever it is read.
 final class ChangeMatchFixture {
-    let stored = SearchFixture(segmentSize: 1 << 20)
+    let stored: SearchFixture
     let matcher = ChangeMatcher()
     var clockStep = Duration.zero
     /// The followers of each task, by its ID.
@@ -18,6 +18,10 @@ final class ChangeMatchFixture {
     private var now = Instant(nanoseconds: 0)
 
     static let time = TestNode.start + .seconds(5)
+
+    init(compresses: Bool = false) {
+        stored = SearchFixture(segmentSize: 1 << 20, compresses: compresses)
+    }
 
     /// Runs commands on a node with small chunks, and copies the records that `includes` accepts.
     func store(_ commands: [[String]], where includes: (RecordView) -> Bool = { _ in true }) {

@@ -18,19 +18,25 @@ extension ChangeMatchTask {
         }
     }
 
-    /// Calls `body` with a document's record, or with nil if it is corrupt on disk.
+    /// Calls `body` with a document's original record, or with nil if it is corrupt.
     @inline(__always)
     func withRecord<Result>(of index: Int, _ body: (RecordView?) -> Result) -> Result {
         guard let location = documents[index].location else { return withHeader(of: index, body) }
-        return withExtendedLifetime(snapshot) { body(record(at: locations[location].record)) }
+        var buffers: [RecordDecompressor] = []
+        let original = record(at: locations[location].record, &buffers)
+        return withExtendedLifetime((snapshot, buffers)) { body(original) }
     }
 
-    /// Returns the intact record at a location of the snapshot.
-    func record(at location: RecordLocation) -> RecordView? {
+    /// Returns the intact record at a location of the snapshot. A compressed one is restored in a
+    /// buffer of its own, because searches interrupt each other. The caller must retain `buffers`.
+    func record(at location: RecordLocation, _ buffers: inout [RecordDecompressor]) -> RecordView? {
         for segment in snapshot {
             guard let offset = location.offset(in: segment) else { continue }
             let record = segment.record(at: offset)
-            return segment.isIntact(record) ? record : nil
+            guard segment.isIntact(record) else { return nil }
+            guard record.isCompressed else { return record }
+            buffers.append(RecordDecompressor())
+            return buffers.last?.original(of: record, segment.dictionaries)
         }
         return nil
     }

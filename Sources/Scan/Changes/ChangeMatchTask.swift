@@ -49,7 +49,7 @@ package struct ChangeMatchTask: Sendable {
         let record: RecordLocation
         /// The stored chunks of a chunked collection.
         var chunks: [Key: RecordLocation] = [:]
-        /// The total size of the record and the chunks.
+        /// The total original size of the record and the chunks.
         var bytes: Int
     }
 
@@ -64,7 +64,7 @@ package struct ChangeMatchTask: Sendable {
     private(set) var values: [Range<Int>] = []
     private(set) var locations: [Location] = []
     private(set) var snapshot: [SegmentSnapshot] = []
-    /// The total size of the documents.
+    /// The total original size of the documents.
     package private(set) var bytes = 0
 
     /// The size of the largest record that is copied. Larger ones need a snapshot, which suspends
@@ -107,10 +107,13 @@ package struct ChangeMatchTask: Sendable {
     ) {
         guard record.isLive(at: time), !record.contentType.isHidden else { return }
         var document = Document(position: position, offset: copies.count)
-        if record.size <= Self.maxCopiedBytes, !record.isStub, !record.contentType.isChunked {
-            copy(record.encoded)
+        if record.originalSize <= Self.maxCopiedBytes, !record.isStub,
+            !record.contentType.isChunked,
+            let original = store.original(of: record)
+        {
+            copy(original.encoded)
             document.isCopiedString = !record.holdsElements
-            bytes += record.size
+            bytes += record.originalSize
         } else {
             copy(UnsafeRawBufferPointer(start: record.start, count: record.valueStart))
             document.location = locations.count
@@ -128,14 +131,14 @@ package struct ChangeMatchTask: Sendable {
     private mutating func locate(_ record: RecordView, in store: borrowing RecordStore) {
         if snapshot.isEmpty { snapshot = store.snapshot() }
         record.fetch()
-        var location = Location(record: RecordLocation(of: record), bytes: record.size)
+        var location = Location(record: RecordLocation(of: record), bytes: record.originalSize)
         if record.contentType.isChunked {
             let collection = Key(Array(record.key))
             for name in store.chunkNames(of: collection) {
                 let key = InternalKey.chunk(name, of: collection)
                 guard let chunk = store.find(key), !chunk.isTombstone else { continue }
                 location.chunks[key] = RecordLocation(of: chunk)
-                location.bytes += chunk.size
+                location.bytes += chunk.originalSize
             }
         }
         locations.append(location)

@@ -121,9 +121,11 @@ struct FollowedQuerySet {
                 if let record, !record.holdsElements {
                     return findCandidates(inString: record.value) { found($0, index, $1) }
                 }
+                var buffers: [RecordDecompressor] = []
+                defer { withExtendedLifetime(buffers) {} }
                 // A document that cannot be read is a candidate for every query, whose job reports
                 // it.
-                let parts = record.flatMap { Self.parts(of: index, root: $0, in: task) }
+                let parts = record.flatMap { Self.parts(of: index, root: $0, in: task, &buffers) }
                 let matching = parts.map { candidates(inCollection: $0) } ?? Set(patterns.all)
                 for member in matching.sorted() { found(member, index, nil) }
             }
@@ -167,9 +169,10 @@ struct FollowedQuerySet {
     }
 
     /// Returns the records of a collection; nil if one is missing or they are too large.
-    private static func parts(of index: Int, root: RecordView, in task: ChangeMatchTask)
-        -> [RecordView]?
-    {
+    private static func parts(
+        of index: Int, root: RecordView, in task: ChangeMatchTask,
+        _ buffers: inout [RecordDecompressor]
+    ) -> [RecordView]? {
         guard let number = task.documents[index].location, root.contentType.isChunked else {
             return [root]
         }
@@ -177,7 +180,7 @@ struct FollowedQuerySet {
         guard location.bytes <= maxFilteredBytes, task.hasAllChunks(of: index, root: root) else {
             return nil
         }
-        let chunks = location.chunks.values.compactMap { task.record(at: $0) }
+        let chunks = location.chunks.values.compactMap { task.record(at: $0, &buffers) }
         return chunks.count == location.chunks.count ? [root] + chunks : nil
     }
 }

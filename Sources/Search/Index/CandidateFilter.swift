@@ -55,7 +55,7 @@ struct CandidateFilter {
     func keep(anyOf alternatives: [[Trigram]], in set: inout BlockSet) throws(CorruptIndex) {
         let listCount = alternatives.reduce(0) { $0 + min($1.count, 2 * Self.groupSize) }
         if listCount > Self.cheapListCount {
-            let blockBytes = index.segmentBytes / max(1, index.blockCount) + Self.candidateCost
+            let blockBytes = index.originalBytes / max(1, index.blockCount) + Self.candidateCost
             let cost = listCount * (Self.lookupCost + Self.wordCost * set.words.count)
             guard cost < set.count * blockBytes / 2 else { return }
         }

@@ -4,7 +4,8 @@ package import GrepvineDistCore
 package struct IndexInput {
     package var record: Range<Int>
     package var key: Range<Int>
-    /// The text to index, or nil for a collection, whose text the builder must ask for.
+    /// The text to index, or nil for a collection, whose text the builder must ask for. The range
+    /// of a compressed value starts at 0 and has the original length, which must not be 0.
     package var value: Range<Int>?
     package var partition: Partition
     package var forms: ValueForms
@@ -28,14 +29,16 @@ package struct IndexInput {
         fileprivate var low: UInt32 = 0
         let record: UInt32
         fileprivate let keyStart: UInt32
-        /// Zero for a collection.
+        /// Zero for a collection and for a compressed value.
         fileprivate let valueStart: UInt32
         fileprivate let valueLength: UInt32
         fileprivate let keyLength: UInt16
         var attributes: DocumentAttributes
 
+        var isCompressed: Bool { valueStart == 0 && valueLength > 0 }
+
         var value: Range<Int>? {
-            valueStart == 0 ? nil : Int(valueStart)..<Int(valueStart + valueLength)
+            valueStart == 0 && !isCompressed ? nil : Int(valueStart)..<Int(valueStart + valueLength)
         }
     }
 

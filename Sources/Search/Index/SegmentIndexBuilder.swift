@@ -26,9 +26,11 @@
     private static let bytesPerInvalidByte = 32
     /// The number of bytes indexed between calls to `shouldStop`.
     private static let checkInterval = 4 << 10
+    /// Above this compression ratio, slices grow in size instead of number.
+    private static let maxSlicedRatio = 8
 
     private let segment: UnsafeRawBufferPointer
-    private let sliceSize: Int
+    private var sliceSize: Int
     private let buffers: IndexBuildBuffers
     private var table: DocumentTableBuilder
     private var writer = PostingWriter()
@@ -61,60 +63,85 @@
     /// - Parameters:
     ///   - maxBytes: The size that the index should not exceed, evaluated once every record has
     ///     been decoded. Posting lists lose precision to fit, down to one bit per posting.
+    ///   - originalBytes: The size of the segment without compression, if that differs.
     ///   - decode: Returns the text of the encoded value of the record at an offset.
+    ///   - decompress: Returns the original value of the compressed record at an offset.
     package consuming func finish(
-        maxBytes: @autoclosure () -> Int, decode: (Int) -> Decoded,
-        shouldStop: () -> Bool = { false }
+        maxBytes: @autoclosure () -> Int, originalBytes: Int? = nil, decode: (Int) -> Decoded,
+        decompress: (Int) -> [UInt8] = { _ in [] }, shouldStop: () -> Bool = { false }
     ) -> SegmentIndexParts? {
         var parts = SegmentIndexParts()
-        let blocks = makeBlocks(&parts)
-        let isCounted = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
+        let storedBytes = unsafe segment.count
+        let textBytes = originalBytes ?? storedBytes
+        sliceSize = max(
+            sliceSize, textBytes / max(1, storedBytes) * sliceSize / Self.maxSlicedRatio)
+        guard let blocks = makeBlocks(&parts, decompress, shouldStop) else { return nil }
+        let isCounted = unsafe Self.forEachText(of: blocks, segment, decode, decompress, shouldStop)
+        {
             unsafe count($1, in: $0, isComplete: $2)
         }
         guard isCounted else { return nil }
         parts.dictionary = writer.layOut(
             blockCount: blocks.count,
             maxBytes: maxBytes() - parts.documents.count - parts.slices.count)
-        let isWritten = unsafe Self.forEachText(of: blocks, segment, decode, shouldStop) {
+        let isWritten = unsafe Self.forEachText(of: blocks, segment, decode, decompress, shouldStop)
+        {
             unsafe write($1, in: $0, isComplete: $2)
         }
         guard isWritten, !hasChanged else { return nil }
         parts.postings = writer.finish()
         for field in [
-            unsafe segment.count, parts.documents.count / TrigramIndexView.documentBytes,
+            storedBytes, parts.documents.count / TrigramIndexView.documentBytes,
             parts.slices.count / TrigramIndexView.sliceBytes, writer.trigramCount,
-            Int(CaseFoldTable.shared.digest),
-        ] { parts.header.append(littleEndian: UInt32(field)) }
+            Int(CaseFoldTable.shared.digest), textBytes / 8,
+        ] { parts.header.append(littleEndian: UInt32(clamping: field)) }
         return parts
     }
 
-    /// The text of a block: a range of the segment, or the decoded value of a record.
+    /// The text of a block: a range of the segment or of a compressed value, or a decoded value.
     private enum Block {
         case bytes(Range<UInt32>)
         case encoded(record: UInt32)
+        case compressed(record: UInt32, range: Range<UInt32>)
 
-        init(_ range: Range<Int>) {
-            self = .bytes(UInt32(range.lowerBound)..<UInt32(range.upperBound))
+        /// Creates the block for a range of an entry's value.
+        init(_ part: Range<Int>, of entry: DocumentTableBuilder.Entry) {
+            let start = entry.value?.lowerBound ?? 0
+            let range = UInt32(start + part.lowerBound)..<UInt32(start + part.upperBound)
+            self =
+                entry.isCompressed ? .compressed(record: entry.record, range: range) : .bytes(range)
         }
     }
 
-    /// Writes the tables of documents and slices, and returns all blocks in order.
-    private mutating func makeBlocks(_ parts: inout SegmentIndexParts) -> [Block] {
+    /// Writes the tables of documents and slices, and returns all blocks in order; nil if stopped.
+    private mutating func makeBlocks(
+        _ parts: inout SegmentIndexParts, _ decompress: (Int) -> [UInt8], _ shouldStop: () -> Bool
+    ) -> [Block]? {
         var (documents, slices): ([Block], [Block]) = ([], [])
         for (number, entry) in table.takeSorted().enumerated() {
             var attributes = entry.attributes
             let isEncoded = attributes.forms == .encoded
             if let value = entry.value, isEncoded || value.count > sliceSize + sliceSize / 2 {
                 attributes.markSliced()
-                documents.append(isEncoded ? .encoded(record: entry.record) : Block(0..<0))
-                for slice in self.slices(of: value) {
-                    slices.append(Block(slice))
+                documents.append(isEncoded ? .encoded(record: entry.record) : .bytes(0..<0))
+                let ranges: [Range<Int>]
+                if entry.isCompressed {
+                    if shouldStop() { return nil }
+                    let text = decompress(Int(entry.record))
+                    ranges = unsafe text.withUnsafeBytes { unsafe self.slices(of: $0) }
+                } else {
+                    ranges = unsafe self.slices(
+                        of: UnsafeRawBufferPointer(rebasing: segment[value]))
+                }
+                for slice in ranges {
+                    slices.append(Block(slice, of: entry))
                     for field in [number, slice.lowerBound, slice.upperBound] {
                         parts.slices.append(littleEndian: UInt32(field))
                     }
                 }
             } else {
-                documents.append(entry.value.map(Block.init) ?? .encoded(record: entry.record))
+                let block = entry.value.map { Block(0..<$0.count, of: entry) }
+                documents.append(block ?? .encoded(record: entry.record))
             }
             parts.documents.append(littleEndian: entry.record)
             parts.documents.append(UInt8(attributes.bits & 0xff))
@@ -123,13 +150,13 @@
         return documents + slices
     }
 
-    private func slices(of value: Range<Int>) -> [Range<Int>] {
+    private func slices(of value: UnsafeRawBufferPointer) -> [Range<Int>] {
         var slices: [Range<Int>] = []
-        var start = value.lowerBound
-        while start < value.upperBound {
-            var end = value.upperBound
+        var start = 0
+        while start < value.count {
+            var end = value.count
             if end - start > sliceSize + sliceSize / 2 {
-                end = unsafe min(segment.lineFeed(from: start + sliceSize, to: end) + 1, end)
+                end = unsafe min(value.lineFeed(from: start + sliceSize, to: end) + 1, end)
             }
             slices.append(start..<end)
             start = end
@@ -140,19 +167,30 @@
     /// Calls `body` with the number and text of each block. Returns false if it was stopped.
     private static func forEachText(
         of blocks: [Block], _ segment: UnsafeRawBufferPointer, _ decode: (Int) -> Decoded,
-        _ shouldStop: () -> Bool, _ body: (Int, UnsafeRawBufferPointer, _ isComplete: Bool) -> Void
+        _ decompress: (Int) -> [UInt8], _ shouldStop: () -> Bool,
+        _ body: (Int, UnsafeRawBufferPointer, _ isComplete: Bool) -> Void
     ) -> Bool {
         var unchecked = 0
+        // The slices of a value are adjacent, so it is decompressed once.
+        var last: (record: UInt32, value: [UInt8]) = (.max, [])
         for (number, block) in blocks.enumerated() {
             switch block {
             case .bytes(let range):
                 let text = unsafe segment[Int(range.lowerBound)..<Int(range.upperBound)]
                 unsafe body(number, UnsafeRawBufferPointer(rebasing: text), true)
                 unchecked += range.count
+            case .compressed(let record, let range):
+                if last.record != record { last = (record, decompress(Int(record))) }
+                guard Int(range.upperBound) <= last.value.count else { return false }
+                let part = Int(range.lowerBound)..<Int(range.upperBound)
+                unsafe last.value.withUnsafeBytes {
+                    unsafe body(number, UnsafeRawBufferPointer(rebasing: $0[part]), true)
+                }
+                unchecked += range.count
             case .encoded(let record):
                 let (text, isComplete) = decode(Int(record))
                 unsafe text.withUnsafeBytes { unsafe body(number, $0, isComplete) }
-                unchecked += text.count
+                unchecked += isComplete ? text.count : checkInterval
             }
             guard unchecked >= checkInterval else { continue }
             if shouldStop() { return false }

@@ -10,11 +10,13 @@ package struct TrigramIndexView: Sendable {
     static let trigramsPerPage = 64
     static let documentBytes = 6
     static let sliceBytes = 12
-    private static let headerBytes = 20
+    private static let headerBytes = 24
     private static let pageEntryBytes = 12
 
     /// The number of segment bytes covered: the segment's length when the index was built.
     package let segmentBytes: Int
+    /// The size of the covered records without compression.
+    package let originalBytes: Int
     package let documentCount: Int
     /// The number of documents and slices.
     package let blockCount: Int
@@ -33,6 +35,7 @@ package struct TrigramIndexView: Sendable {
     ) {
         guard header.count == Self.headerBytes else { return nil }
         segmentBytes = Int(header.uint32(0))
+        originalBytes = Int(header.uint32(20)) * 8
         documentCount = Int(header.uint32(4))
         blockCount = documentCount + Int(header.uint32(8))
         trigramCount = Int(header.uint32(12))
@@ -105,14 +108,14 @@ package struct TrigramIndexView: Sendable {
         return start..<max(start, firstSlice(from: document + 1))
     }
 
-    /// Returns the document and the segment offsets of a slice, or nil if the block is not a slice
-    /// or the entry is corrupt.
+    /// Returns the document of a slice and its range in the value, or nil if the block is not a
+    /// slice or the entry is corrupt.
     package func slice(_ block: Int) -> (document: Int, range: Range<Int>)? {
         guard block >= documentCount, block < blockCount else { return nil }
         let row = (block - documentCount) * Self.sliceBytes
         let document = Int(sliceTable.uint32(row))
         let (start, end) = (Int(sliceTable.uint32(row + 4)), Int(sliceTable.uint32(row + 8)))
-        guard document < documentCount, start <= end, end <= segmentBytes else { return nil }
+        guard document < documentCount, start <= end, end <= originalBytes else { return nil }
         return (document, start..<end)
     }
 

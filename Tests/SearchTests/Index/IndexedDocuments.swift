@@ -55,8 +55,12 @@ struct IndexedDocuments {
 
     /// Returns the blocks of a document and the bytes of the segment that each one covers.
     func blocks(of number: Int, in index: TrigramIndexView) -> [(block: Int, range: Range<Int>)] {
+        let start = values[number].lowerBound
+        func inSegment(_ range: Range<Int>) -> Range<Int> {
+            start + range.lowerBound..<start + range.upperBound
+        }
         let slices = index.sliceBlocks(of: number).compactMap { block in
-            index.slice(block).map { (block, $0.range) }
+            index.slice(block).map { (block, inSegment($0.range)) }
         }
         return slices.isEmpty ? [(number, values[number])] : slices
     }

@@ -171,7 +171,7 @@ struct SegmentIndexTests {
                     _ = plan.candidates(among: [0..<index.documentCount], in: index)
                 }
                 for block in 0..<min(index.blockCount, 100) {
-                    #expect(index.slice(block)?.range.upperBound ?? 0 <= index.segmentBytes)
+                    #expect(index.slice(block)?.range.upperBound ?? 0 <= index.originalBytes)
                     #expect(index.document(block) ?? 0 <= index.segmentBytes)
                     #expect(index.sliceBlocks(of: block).upperBound <= index.blockCount)
                 }
