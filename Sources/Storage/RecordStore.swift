@@ -120,7 +120,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     package var expiringInternalKeys: Int { totals.expiringInternalValues }
 
     /// Whether any value's record is larger than 4 KiB.
-    package var hasLargeRecords: Bool { totals.largeValues > 0 || dictionaries.largeValues > 0 }
+    package var hasLargeRecords: Bool { totals.largeValues > 0 || hasLargeCompressedValues }
+    package var hasLargeCompressedValues: Bool { dictionaries.largeValues > 0 }
 
     /// Returns the untouched huge page that appends will reach next, so that it can be prefaulted.
     /// Each page is returned once.

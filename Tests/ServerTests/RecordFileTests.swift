@@ -56,6 +56,28 @@ struct RecordFileTests {
         }
     }
 
+    @Test("a compressed value without its dictionary is an error in a directory")
+    func missingDictionary() throws {
+        try Self.withDirectory { directory in
+            var record = Record(
+                key: Self.record.key, version: Self.record.version, value: [99, 0, 0, 1, 2, 3, 0]
+            ).encoded()
+            record[RecordLayout.flags + 1] |= UInt8(RecordLayout.isCompressed >> 8)
+            var file = ByteWriter(capacity: 0)
+            file.write(raw: RecordFile.header(1, NodeID(high: 0, low: 0), 4032))
+            file.write(WriteAheadLog.checksum(Array(record[4..<44])))
+            file.write(raw: Array(record[4...]))
+            let path = directory + "/0000000001.records"
+            try Data(file.bytes).write(to: URL(fileURLWithPath: path))
+            let report = try #require(try RecordFileReport(path))
+            #expect(report.values == 1 && report.internalValues == 1)
+            try RecordFileReport.verify([report], at: path)
+            #expect(throws: DataDirectoryError.self) {
+                try RecordFileReport.verify([report], at: directory)
+            }
+        }
+    }
+
     @Test("a truncated or corrupt file never crashes the reader or yields a wrong record")
     func damage() throws {
         try Self.withDirectory { directory in

@@ -236,7 +236,7 @@ struct IncomingMessage {
                 try decode(OutcomeReply.self), of: request, from: sender, &node.context,
                 &node.replica)
         case .spaceQuery:
-            _ = try decode(SpaceQueryMessage.self)
+            node.replica.compress(toFit: try decode(SpaceQueryMessage.self).need)
             let reply = SpaceReplyMessage(free: node.replica.freeSpace(node.context))
             _ = node.context.send(reply, request, to: sender)
         case .spaceReply:

@@ -15,7 +15,7 @@ extension Node {
         throws(Failure) -> Bool
     {
         try ingest.mustHold(
-            size: size, count: count, reserved: reserved, isStream: isStream, context, replica)
+            size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
     }
 
     /// When `advanceIngest` next has work. The periodic work notices deadlines.

@@ -214,7 +214,7 @@ extension AtomicCommand {
             guard let chunk = store.find(InternalKey.chunk(name, of: key)), !chunk.isTombstone,
                 !chunk.isStub, chunk.contentType.isChunk
             else { return nil }
-            return Array(chunk.value)
+            return store.original(of: chunk).map { Array($0.value) }
         } during: {
             apply(inBatchTo: &value, context)
         }

@@ -49,7 +49,7 @@ enum DeltaBatchMessage {
 }
 
 /// The difference between a value and a record in the local store. It is valid until the store
-/// changes.
+/// changes or decompresses another record.
 struct RecordDelta {
     private let base: RecordView
     private let delta: ByteDelta
@@ -58,12 +58,16 @@ struct RecordDelta {
     /// proportional to the size of the write.
     private static let maxBaseRatio = 16
 
+    /// Returns whether a stored record is worth reading as the base of a value.
+    static func isBase(_ stored: RecordView, for value: UnsafeRawBufferPointer) -> Bool {
+        !stored.isTombstone && !stored.isStub && stored.valueLength <= value.count * maxBaseRatio
+    }
+
     /// Returns nil if the delta would save less than half of the value, or be too large for a
     /// batch.
     init?(_ value: UnsafeRawBufferPointer, against base: RecordView) {
         let maxSize = min(value.count / 2, WritePath.maxFastPathValueSize) - base.keyLength
-        guard !base.isTombstone, !base.isStub, base.valueLength <= value.count * Self.maxBaseRatio,
-            let delta = ByteDelta(from: base.value.bytes, to: value.bytes, maxSize: maxSize)
+        guard let delta = ByteDelta(from: base.value.bytes, to: value.bytes, maxSize: maxSize)
         else { return nil }
         (self.base, self.delta) = (base, delta)
     }

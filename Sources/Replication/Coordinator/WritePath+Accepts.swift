@@ -57,7 +57,8 @@ extension WritePath {
         _ replica: borrowing LocalReplica
     ) -> RecordDelta? {
         guard value.count >= context.limits.minDeltaSize, context.routes.maxOwnerCount > 1,
-            let base = replica.store.find(base)
+            let stored = replica.store.find(base), RecordDelta.isBase(stored, for: value),
+            let base = replica.store.original(of: stored)
         else { return nil }
         return RecordDelta(value, against: base)
     }

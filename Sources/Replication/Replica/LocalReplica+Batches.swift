@@ -82,8 +82,8 @@ extension LocalReplica {
         timestamp: HybridTimestamp, to outbox: Outbox, _ context: inout NodeContext
     ) -> ReplicaReadReply.State? {
         guard context.isOwner(of: hash.partition) else { return nil }
-        // Avoid loading a value from disk that is too large for a batched reply.
-        if wantsValue, store.hasColdValues,
+        // Avoid loading or decompressing a value that is too large for a batched reply.
+        if wantsValue, store.hasColdValues || store.hasLargeCompressedValues,
             store.find(key, hash)?.valueLength ?? 0 > ReadPath.maxFastPathValueSize
         {
             return nil

@@ -12,7 +12,7 @@ extension LocalReplica {
     }
 
     /// Reads a key if the consistency level needs no other owner. The returned record is valid
-    /// until the next mutation of the store.
+    /// until the next read or mutation of the store.
     package mutating func readLocally(
         _ key: UnsafeRawBufferPointer, _ partition: Partition, _ hash: KeyHash, level: Consistency?,
         _ context: inout NodeContext

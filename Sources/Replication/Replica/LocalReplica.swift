@@ -314,6 +314,15 @@ extension LocalReplica {
         maintenance.compress(after: result, &store, &context)
     }
 
+    /// Compresses values before a request is refused for its size. Returns whether that freed any
+    /// memory.
+    @discardableResult
+    package mutating func compress(toFit size: Int) -> Bool {
+        let used = store.usedBytes
+        if size > 0, size <= store.maxUsedBytes ?? 0 { store.compress(toFit: size) }
+        return store.usedBytes < used
+    }
+
     package mutating func compactForLogSpace(minDeadBytes: Int) {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }

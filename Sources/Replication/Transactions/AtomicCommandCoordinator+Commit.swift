@@ -61,7 +61,14 @@ extension AtomicCommandCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         let now = context.now.instant
-        var claim = SpaceClaim(run.records, replacing: run.sizes, run.admission, context)
+        var sizes = run.sizes
+        // Overwriting a compressed value frees only its stored size.
+        for record in run.records where run.admission != .removal && replica.store.savedBytes > 0 {
+            guard let stored = replica.store.find(record.key), stored.isCompressed else { continue }
+            sizes[record.key] = min(sizes[record.key] ?? 0, stored.size)
+        }
+        var claim = SpaceClaim(run.records, replacing: sizes, run.admission, context)
+        replica.compress(toFit: claim.need(on: context.id).memory)
         spaceReservations.record(free: replica.freeSpace(context), of: context.id, now: now)
         for owner in claim.growth.keys.sorted() where context.isReachable(owner) {
             let (isLocal, need) = (owner == context.id, claim.need(on: owner))
@@ -69,7 +76,7 @@ extension AtomicCommandCoordinator {
                 claim.granted.append(owner)
             } else if isLocal {
                 claim.refused.append(owner)
-            } else if context.send(SpaceQueryMessage(), id, to: owner) {
+            } else if context.send(SpaceQueryMessage(need: need.memory), id, to: owner) {
                 claim.pending.append(owner)
             }
         }
@@ -90,7 +97,8 @@ extension AtomicCommandCoordinator {
     ) {
         guard let run = transactions[id] else { return }
         transactions[id]?.space.pending = run.space.pending.filter {
-            context.now.instant < run.spaceDeadline && context.send(SpaceQueryMessage(), id, to: $0)
+            let query = SpaceQueryMessage(need: run.space.need(on: $0).memory)
+            return context.now.instant < run.spaceDeadline && context.send(query, id, to: $0)
         }
         context.schedule(.transactionRetry(id), after: context.timeouts.retry)
         continueReserving(id, &context, &replica)

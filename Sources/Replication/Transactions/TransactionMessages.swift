@@ -2,10 +2,24 @@ package import GrepvineDistCore
 import GrepvineTransport
 
 /// `spaceQuery`: requests the space that the receiver has left for the writes of transactions.
-package struct SpaceQueryMessage: EmptyMessage {
-
-    package init() {}
+package struct SpaceQueryMessage: DecodablePeerMessage {
     package static let kind = PeerMessageKind.spaceQuery
+
+    /// The bytes of memory that a transaction waits for, which compression may free.
+    package let need: Int
+
+    init(need: Int = 0) { self.need = need }
+
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 8)
+        body.write(UInt64(need))
+        return body.bytes
+    }
+
+    package init?(decoding body: UnsafeRawBufferPointer) {
+        var reader = ByteReader(Array(body))
+        need = Int(min(reader.readUInt64() ?? 0, 1 << 48))
+    }
 }
 
 /// `spaceReply`: the number of bytes by which the sender's data and its log may still grow.

@@ -12,7 +12,8 @@ package struct RecordFileReport: Sendable {
     package private(set) var values = 0
     package private(set) var tombstones = 0
     package private(set) var metadataRecords = 0
-    /// Number of values that only a node may write, such as chunks. A backup has none.
+    /// Number of values that only a node may write, such as chunks and compressed values. A backup
+    /// has none.
     package private(set) var internalValues = 0
     /// File offset of the end of the last record.
     package let usedBytes: Int
@@ -25,6 +26,9 @@ package struct RecordFileReport: Sendable {
     package let missingBytes: Int
     /// Number of invalid bytes after the last record, left by a torn write.
     package let tornBytes: Int
+    /// The id of the dictionary that the file holds, and of those that its records refer to.
+    private let dictionary: UInt32?
+    private let usedDictionaries: Set<UInt32>
 
     /// Analyses a file. Returns nil if the file was created but never written.
     package init?(_ path: String, isBackup: Bool = false) throws(DataDirectoryError) {
@@ -35,6 +39,8 @@ package struct RecordFileReport: Sendable {
         size = SegmentFileFormat.headerSize + file.records.segment.footprint
         tornBytes = file.records.tornBytes
         missingBytes = file.missingBytes
+        dictionary = file.records.dictionaryID
+        usedDictionaries = file.records.requiredDictionaries(dead: DeadRecordBitmap(words: []))
         let header = file.isHeaderCorrupt ? [0..<SegmentFileFormat.headerSize] : []
         corruptRanges =
             header
@@ -49,26 +55,49 @@ package struct RecordFileReport: Sendable {
                 continue
             }
             if record.isTombstone { tombstones += 1 } else { values += 1 }
-            if record.contentType.isInternal { internalValues += 1 }
+            if record.contentType.isInternal || record.isCompressed { internalValues += 1 }
             latest = max(latest, record.clock)
         }
         self.latest = latest.wall
     }
 
-    /// Throws if the checkpoint in a data directory is corrupt. A missing checkpoint is not an
-    /// error.
-    package static func verifyCheckpoint(at path: String) throws(DataDirectoryError) {
+    /// Throws if a data directory has a corrupt checkpoint, or lacks the dictionary of a live
+    /// record in one of the reported files.
+    package static func verify(_ reports: [RecordFileReport], at path: String)
+        throws(DataDirectoryError)
+    {
+        let (checkpoint, paths) = (try readCheckpoint(at: path), try files(at: path))
+        guard paths != [path] else { return }
+        // A running node may have added a dictionary meanwhile.
+        let added = Set(paths).subtracting(reports.map(\.path)).compactMap { try? Self($0) }
+        let available = (reports + added).compactMap(\.dictionary)
+        for report in reports where checkpoint?.isObsolete(report.serial) != true {
+            let absent = report.usedDictionaries.subtracting(available)
+            guard !absent.isEmpty, let file = try RecordFile(report.path) else { continue }
+            let dead = DeadRecordBitmap(words: checkpoint?.deadRecords[report.serial] ?? [])
+            guard file.records.requiredDictionaries(dead: dead).isDisjoint(with: absent) else {
+                throw DataDirectoryError(
+                    description: "\(report.path) has values whose dictionary is missing; after its"
+                        + " next start the node must recover those values from other replicas")
+            }
+        }
+    }
+
+    private static func readCheckpoint(at path: String) throws(DataDirectoryError) -> Checkpoint? {
         for directory in [path + "/records", path] {
             let file = "\(directory)/\(WriteAheadLog.checkpointFileName)"
             guard access(file, F_OK) == 0, let bytes = try DurableFile.read(file, atMost: 1 << 30)
             else { continue }
-            guard Checkpoint(decoding: bytes, checksum: WriteAheadLog.checksum) != nil else {
+            guard let checkpoint = Checkpoint(decoding: bytes, checksum: WriteAheadLog.checksum)
+            else {
                 throw DataDirectoryError(
                     description:
                         "\(file) is corrupt; after its next start the node must recover"
                         + " from other replicas before it counts towards quorums")
             }
+            return checkpoint
         }
+        return nil
     }
 
     /// Returns the record files in the directory `path` by serial number, or `path` itself if it is

@@ -72,7 +72,7 @@ package struct IngestQueue {
     /// - Throws: A failure if the documents do not fit.
     package mutating func mustHold(
         size: Int, count: Int, reserved: Int, isStream: Bool, _ context: borrowing NodeContext,
-        _ replica: borrowing LocalReplica
+        _ replica: inout LocalReplica
     ) throws(Failure) -> Bool {
         let (now, capacity) = (context.now.instant, replica.store.maxUsedBytes ?? Int.max)
         let hasRefused = lastRefusal.map { now - $0 < .seconds(300) } ?? false
@@ -94,6 +94,10 @@ package struct IngestQueue {
         guard room < Self.maxHeldSize else { return false }
         let need = (size + count * Self.documentOverhead) / 4 * 5
         guard need > room else { return true }
+        if replica.compress(toFit: (need + others) * replicas / topology.members.count) {
+            return try mustHold(
+                size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
+        }
         lastRefusal = now
         let cause = "the documents need \(need) bytes or more, and only \(room) are free"
         throw Failure(.overloaded, cause: cause, outcome: .notApplied)

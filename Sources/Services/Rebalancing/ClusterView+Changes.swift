@@ -158,15 +158,17 @@ extension ClusterView {
             for owner in next.targetOwners(of: partition) { gains[owner, default: 0] += 1 }
             for owner in topology.owners(of: partition) { gains[owner, default: 0] -= 1 }
         }
-        let partitionBytes = partitionBytes
+        let (stored, saved) = (perPartition(\.dataBytes), perPartition(\.savedBytes))
         return next.members.compactMap { member in
             guard let report = reports[member.id], let capacity = report.capacityBytes else {
                 return nil
             }
             let gain = gains[member.id, default: 0] - report.copied.count
             guard gain > 0 else { return nil }
+            // Values arrive uncompressed, and can shrink as much as they did on their senders.
+            let growth = gain * stored + min(gain * saved, report.maxUncompressedBytes)
             return ExpectedSize(
-                member: member, bytes: report.dataBytes + gain * partitionBytes, capacity: capacity)
+                member: member, bytes: report.dataBytes + growth, capacity: capacity)
         }.max { $0.load < $1.load }
     }
 

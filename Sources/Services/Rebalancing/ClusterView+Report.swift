@@ -33,7 +33,7 @@ extension ClusterView {
                 receivedBytes: reports[member.id]?.receivedBytes ?? 0)
         }
         var report = TopologyReport(topology: topology, members: members)
-        report.partitionBytes = partitionBytes
+        report.partitionBytes = perPartition { $0.dataBytes + $0.savedBytes }
         return report
     }
 

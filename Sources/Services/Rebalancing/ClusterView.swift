@@ -75,12 +75,12 @@ package struct ClusterView {
 
     package var hasCouncilMajority: Bool { missingVoters.count * 2 < topology.council.count }
 
-    /// The average size of one replica of a partition, in bytes.
-    var partitionBytes: Int {
+    /// Returns the average of a reported size for one replica of a partition.
+    func perPartition(_ size: (RebalanceReport) -> Int) -> Int {
         var (bytes, partitions) = (0, 0)
         for member in topology.members {
             guard let report = reports[member.id] else { continue }
-            bytes += report.dataBytes
+            bytes += size(report)
             partitions += topology.partitions(ownedBy: member.id).count + report.copied.count
         }
         return bytes / max(1, partitions)

@@ -99,7 +99,11 @@ package struct Rebalancer {
         var unchanged = sent.report
         // Sizes change with every write, and matter only roughly.
         func isNear(_ old: Int, _ new: Int) -> Bool { abs(old - new) <= max(1 << 18, old / 64) }
-        if isNear(unchanged.dataBytes, report.dataBytes) { unchanged.dataBytes = report.dataBytes }
+        if isNear(unchanged.dataBytes, report.dataBytes),
+            isNear(unchanged.savedBytes, report.savedBytes)
+        {
+            (unchanged.dataBytes, unchanged.savedBytes) = (report.dataBytes, report.savedBytes)
+        }
         if let old = unchanged.capacityBytes, let new = report.capacityBytes, isNear(old, new) {
             unchanged.capacityBytes = new
         }

@@ -20,7 +20,10 @@ extension RecordStore {
 
     /// Returns whether an ordinary write that adds this many bytes is certain to be rejected.
     package func refuses(growth: Int) -> Bool {
-        !configuration.evictsOrSpills && usedBytes - tombstoneBytes + growth > capacity
+        guard !configuration.evictsOrSpills, usedBytes - tombstoneBytes + growth > capacity
+        else { return false }
+        return configuration.compression == .off || growth > capacity
+            || !segments.states.contains { $0.awaitsCompression || $0.compression.hasSkipped }
     }
 
     /// Returns whether a write that `admits` has rejected may exceed the memory limit.
@@ -48,6 +51,8 @@ extension RecordStore {
     package var usedBytes: Int { liveBytes + indexBytes }
     /// `usedBytes`, and the bytes of the records that were spilled to disk.
     package var dataBytes: Int { usedBytes + (hasColdValues ? statistics.coldBytes : 0) }
+    /// The bytes by which compression has reduced `dataBytes`.
+    package var savedBytes: Int { dictionaries.statistics.savedBytes }
     /// The bytes that eviction would remove: all that were spilled, and those above its threshold.
     package var evictableBytes: Int { dataBytes - min(usedBytes, evictionThresholds.soft) }
 

@@ -61,7 +61,8 @@ enum LogMarker {
             case "f": LogPosition.Extent(from: &value).map { .follows($0) }
             case "i": LogPosition.Extent(from: &value).map { .includes($0) }
             case "s": LogPosition(from: &value).map { .synced($0) }
-            case "d": .dictionary(ValueDictionary(BlockDictionary(record.value)))
+            case "d" where record.valueLength <= BlockDictionary.maxSize:
+                .dictionary(ValueDictionary(BlockDictionary(record.value)))
             default: .padding
             }
         guard let marker else { return nil }

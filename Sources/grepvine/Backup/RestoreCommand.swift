@@ -113,7 +113,10 @@ private struct RestoreRun {
         var abortError: CommandError?
         let window = UploadWindow(allowsOvershoot: true)
         await window.run { () -> ((key: Key, value: StoredValue, size: Int), Int)? in
-            while let record = records.next()?.record {
+            while let stored = records.next() {
+                // Only a node's own log has such records, and metadata includes its dictionaries.
+                guard !stored.isCompressed, stored.contentType != .metadataRecord else { continue }
+                let record = stored.record
                 guard let value = valueToRestore(record) else { continue }
                 return ((record.key, value, record.value.count), record.value.count)
             }

@@ -26,13 +26,14 @@ extension Command {
             let files = try withCommandError { () throws(DataDirectoryError) in
                 try RecordFileReport.files(at: path)
             }
+            let first = reports.count
             for file in files {
                 reportingErrors { () throws(DataDirectoryError) in
                     if let report = try RecordFileReport(file) { reports.append(report) }
                 }
             }
             reportingErrors { () throws(DataDirectoryError) in
-                try RecordFileReport.verifyCheckpoint(at: path)
+                try RecordFileReport.verify(Array(reports[first...]), at: path)
             }
         }
         for argument in invocation.arguments {

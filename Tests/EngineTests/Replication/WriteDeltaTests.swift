@@ -65,6 +65,23 @@ struct WriteDeltaTests {
         }
     }
 
+    @Test("a compressed value or chunk serves as a base", arguments: [30, 150])
+    func compressedBase(padding: Int) {
+        let cluster = ThreeNodeCluster {
+            $0.limits.valueCompression = .always
+            $0.limits.minCompressionBytes = 1
+        }
+        let members = (0..<1000).flatMap { Self.command(["m#"], $0, padding) }
+        _ = cluster.call([["SADD", "k"] + members])
+        cluster.run(for: .seconds(2))
+        let saved = cluster.nodes.map { $0.node.store.savedBytes }
+        #expect(!saved.contains(0))
+        let before = cluster.bytesDelivered
+        #expect(cluster.call([["SREM", "k", members[500]]]).reply == ":1\r\n")
+        #expect(cluster.bytesDelivered - before < 5 << 10)
+        Self.expectEqualReplicas(cluster)
+    }
+
     @Test("a replica that lacks the base gets the complete record, and deltas after that")
     func missingBase() {
         let cluster = Self.cluster(["SADD", "k", "m#"])

@@ -278,9 +278,9 @@ extension AntiEntropy {
     ) {
         guard let snapshot = snapshots[id] else { return }
         for entry in entryIDs.compactMap({ snapshot.entry(withID: $0) }) {
-            guard let record = replica.store.find(entry, salt: snapshot.salt)?.record else {
-                continue
-            }
+            guard let stored = replica.store.find(entry, salt: snapshot.salt),
+                let record = replica.store.original(of: stored)?.record
+            else { continue }
             replica.removeWithoutTombstone(record, entry.hash)
         }
     }

@@ -127,9 +127,9 @@ extension AntiEntropy {
         var corrupt: [Key] = []
         defer { replica.dropCorrupt(corrupt, &context) }
         while let entry = snapshots[id]?.popRequested() {
-            guard let record = replica.store.find(entry, salt: salt) else { continue }
-            guard record.isFullRecordValid else {
-                corrupt.append(Key(Array(record.key)))
+            guard let stored = replica.store.find(entry, salt: salt) else { continue }
+            guard let record = replica.store.original(of: stored) else {
+                corrupt.append(Key(Array(stored.key)))
                 continue
             }
             if !records.isEmpty, records.count + record.size > maxBytes {

@@ -102,8 +102,8 @@ extension HintedHandoff {
         else { return true }
         missed.key.bytes.withUnsafeBytes { bytes in
             let hash = replica.store.hash(of: bytes, partition: partition)
-            guard let record = replica.store.find(bytes, hash), record.version == missed.version,
-                record.isFullRecordValid
+            guard let stored = replica.store.find(bytes, hash), stored.version == missed.version,
+                let record = replica.store.original(of: stored)
             else { return }
             storeHints(record.encoded, for: missed.owner, &context)
         }

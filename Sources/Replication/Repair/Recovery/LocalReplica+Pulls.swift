@@ -69,7 +69,7 @@ extension LocalReplica {
             _ = store.scan(from: request.cursor, in: partition) { record in
                 guard !isKnown(record) else { return true }
                 record.fetch()
-                size += record.size
+                size += record.originalSize
                 return size < limit
             }
         }
@@ -81,7 +81,7 @@ extension LocalReplica {
                 if listsSkippedKeys {
                     reply.skippedKeys.append(RecordStore.evictionKeyID(of: record.key))
                 }
-            } else if record.isFullRecordValid {
+            } else if let record = store.original(of: record) {
                 if records.isEmpty, known.isEmpty {
                     records.reserveCapacity(
                         min(limit, store.keys(in: partition) * record.size) + record.size)

@@ -37,11 +37,19 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
     package var capacityBytes: Int?
     /// The bytes that the node has received for the current plan, or for the last one.
     package var receivedBytes = 0
+    /// The bytes by which compression has reduced `dataBytes`.
+    package var savedBytes = 0
+    /// The most space that the node needs for received values that it has not compressed.
+    package var maxUncompressedBytes = RebalanceReport.unlimited
+
+    private static let unlimited = 1 << 48
+    /// An allowance for the originals that stay in the log until the next checkpoint.
+    private static let transientBytes = 256 << 20
 
     package init() {}
 
     package func encoded() -> [UInt8] {
-        var body = ByteWriter(capacity: 430)
+        var body = ByteWriter(capacity: 448)
         body.write(flags.rawValue)
         body.write(epoch)
         body.write(settingsVersion)
@@ -49,6 +57,9 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         copied.write(to: &body)
         caughtUp.write(to: &body)
         recovering.write(to: &body)
+        if savedBytes > 0 || maxUncompressedBytes < Self.unlimited {
+            for count in [savedBytes, maxUncompressedBytes] { body.write(UInt64(count)) }
+        }
         return body.bytes
     }
 
@@ -68,6 +79,9 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
         capacityBytes = capacity == 0 ? nil : capacity
         (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
+        if let saved = readCount(), let uncompressed = readCount() {
+            (savedBytes, maxUncompressedBytes) = (saved, uncompressed)
+        }
     }
 }
 
@@ -86,6 +100,14 @@ extension RebalanceReport {
             recovering = PartitionSet(Partition.all.filter { replica.partitions.isRecovering($0) })
         }
         dataBytes = replica.store.dataBytes
+        savedBytes = max(0, replica.store.savedBytes)
+        // Full memory makes writes compress, but a full disk does not.
+        let onDisk = replica.isPersistent ? replica.store.maxUsedBytes ?? Self.unlimited : 0
+        switch context.limits.valueCompression {
+        case .off: break
+        case .auto: maxUncompressedBytes = onDisk
+        case .always: maxUncompressedBytes = min(onDisk, Self.transientBytes)
+        }
         if context.limits.eviction == .noeviction {
             capacityBytes =
                 replica.isPersistent

@@ -100,6 +100,21 @@ struct TopologyChangeTests {
         #expect(try view.topology(after: .leave(["n4"]))?.remainingMoves == 768)
     }
 
+    @Test("a receiver needs space for the originals that it does not compress")
+    func compressedSpace() throws {
+        var view = ClusterView.healthy(members: 4)
+        for id in view.reachable {
+            view.reports[id]?.dataBytes = 768_000
+            view.reports[id]?.savedBytes = 768_000
+        }
+        view.reports[ClusterView.id(2)]?.capacityBytes = 1_024_000
+        expectRefusal(.leave(["n4"]), in: view, .overloaded, "n2 would hold about 1280000 bytes")
+        view.reports[ClusterView.id(2)]?.maxUncompressedBytes = 500
+        expectRefusal(.leave(["n4"]), in: view, .overloaded, "n2 would hold about 1024500 bytes")
+        view.reports[ClusterView.id(2)]?.maxUncompressedBytes = 0
+        #expect(try view.topology(after: .leave(["n4"]))?.remainingMoves == 768)
+    }
+
     @Test("the last owner of a partition is removed only by force")
     func lostPartitions() throws {
         let view = ClusterView.healthy(members: 4, replicas: 1).killing(4)
