@@ -15,6 +15,8 @@ max_archive_bytes=15000000
 maintainer=${MAINTAINER:-Grepvine maintainers <maintainers@grepvine.example>}
 # The archive's binary may need only these, which every Debian system has.
 base_libraries='^(ld-linux.*|libc|libm|libz|libgcc_s|libstdc\+\+)\.so\.[0-9]+$'
+# Every build links these statically, so the Debian package needs their licences too.
+built_in_libraries='libzstd liblz4'
 
 fail() { echo "dist: $*" >&2; exit 1; }
 
@@ -51,10 +53,10 @@ extra_libraries() {
         | { grep -vE "$base_libraries" || true; } | sed 's/\.so\..*//'
 }
 
-# Prints the static counterparts of the libraries that the package's binary needs.
+# static_libraries NAME...: prints the paths of the libraries' static forms.
 static_libraries() {
     local library path
-    for library in $(extra_libraries "$scratch/shared"); do
+    for library in "$@"; do
         path=$("${CC:-clang}" -print-file-name="$library.a")
         [ -f "$path" ] || fail "$library.a is missing; install its development package"
         realpath "$path"
@@ -76,10 +78,22 @@ install_files() {
     chmod -R u=rwX,go=rX "$2"
 }
 
+# install_notices DIRECTORY LIBRARY...: records the versions and licences of static libraries.
+install_notices() {
+    local documents=$1 package
+    shift
+    "${SWIFTC:-swiftc}" --version 2>/dev/null | sed -n 1p >"$documents/components"
+    for package in $(dpkg-query --search "$@" | cut -d: -f1 | sort -u); do
+        install -D -m 644 "/usr/share/doc/$package/copyright" "$documents/licenses/$package"
+        dpkg-query --show --showformat '${source:Package} ${Version}\n' "$package:$architecture" \
+            >>"$documents/components"
+    done
+}
+
 build_archive() {
-    local name=grepvine-$version-linux-$(uname -m) libraries library package
+    local name=grepvine-$version-linux-$(uname -m) libraries library
     local documents=$scratch/$name/share/doc/grepvine
-    libraries=$(static_libraries)
+    libraries=$(static_libraries $built_in_libraries $(extra_libraries "$scratch/shared"))
     # The linker takes a library from the first directory that has it, in either form.
     mkdir "$scratch/libraries"
     for library in $libraries; do ln -s "$library" "$scratch/libraries"; done
@@ -89,12 +103,7 @@ build_archive() {
 
     install_files "$scratch/static" "$scratch/$name"
     install -m 644 LICENSE "$documents"
-    "${SWIFTC:-swiftc}" --version 2>/dev/null | sed -n 1p >"$documents/components"
-    for package in $(dpkg-query --search $libraries | cut -d: -f1 | sort -u); do
-        install -D -m 644 "/usr/share/doc/$package/copyright" "$documents/licenses/$package"
-        dpkg-query --show --showformat '${source:Package} ${Version}\n' "$package:$architecture" \
-            >>"$documents/components"
-    done
+    install_notices "$documents" $libraries
     tar --create --directory "$scratch" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
         --owner=0 --group=0 --numeric-owner "$name" | gzip -9n >"$scratch/out/$name.tar.gz"
     local bytes
@@ -107,6 +116,7 @@ build_package() {
     local tree=$scratch/debian/grepvine
     local documents=$tree/usr/share/doc/grepvine
     install_files "$scratch/shared" "$tree/usr"
+    install_notices "$documents" $(static_libraries $built_in_libraries)
     mv "$tree"/usr/share/zsh/{site-functions,vendor-completions}
     install -D -m 644 -t "$tree/etc/grepvine" deploy/grepvine.json
     install -D -m 644 -t "$tree/lib/systemd/system" deploy/systemd/grepvine.service

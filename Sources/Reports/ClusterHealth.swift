@@ -159,6 +159,8 @@ extension ClusterHealth.MemberHealth {
             json.member("keys", health.keys)
             json.member("memory", health.memory)
             json.member("memoryLimit", health.memoryLimit)
+            json.member("storedBytes", health.storedBytes)
+            json.member("originalBytes", health.originalBytes)
             json.object("memoryUse") { json in
                 for use in health.memoryUses { json.member(use.name, use.bytes) }
             }

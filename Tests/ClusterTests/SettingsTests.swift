@@ -64,7 +64,7 @@ extension ClusterTests {
                 ("max.valueSize", "2k", .environment), ("max.connections", "6", .file),
                 ("ingest.maxBody", "3m", .flag), ("ingest.maxIdempotent", "2m", .file),
                 ("ingest.keyWindow", "5m", .environment), ("ingest.rate", "7", .flag),
-                ("mcp.write", "true", .environment),
+                ("mcp.write", "true", .environment), ("valueCompression", "always", .environment),
                 ("client.timeout", "2s", .flag), ("log.format", "text", .environment),
                 ("log.level", "debug", .file), ("enableChaos", "true", .environment),
                 ("client.host", "127.0.0.2", .flag), ("client.port", "\(ports[0])", .file),

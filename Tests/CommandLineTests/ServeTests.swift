@@ -33,7 +33,7 @@ struct ServeTests {
             "--repair-purge", "1m", "--auto-join", "off", "--auto-remove-after", "10m",
             "--rebalance-bandwidth", "5m", "--rebalance-concurrency", "3",
             "--ingest-max-body", "3m", "--ingest-max-idempotent", "2m", "--ingest-rate", "7",
-            "--ingest-key-window", "5m", "--mcp-write",
+            "--ingest-key-window", "5m", "--mcp-write", "--value-compression", "always",
             "--max-connections", "9", "--client-timeout", "3s", "--log-format", "json",
             "--scripting", "off", "--trace-endpoint", "https://h", "--trace-sample", "2.5%",
             "--trace-max-rate", "9", "--trace-service", "s", "--trace-attributes", "a=b",
@@ -107,6 +107,7 @@ struct ServeTests {
         #expect(node.limits.eviction == .s3fifo)
         #expect(node.limits.maxValueSize == 1024)
         #expect((node.ingest.maxBodySize, node.ingest.maxIdempotentSize) == (3 << 20, 2 << 20))
+        #expect(node.limits.valueCompression == .always)
         #expect((node.ingest.rate, node.ingest.idempotencyWindow) == (7, .seconds(300)))
         #expect(node.allowsChaos && node.allowsMCPWrites)
         #expect(node.tracing.sampleRatio == 0.025 && node.tracing.maxTracesPerSecond == 9)

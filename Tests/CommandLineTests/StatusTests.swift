@@ -63,6 +63,17 @@ struct StatusTests {
         #expect(!recovering.isHealthy && recovering.text().hasPrefix("unhealthy\n"))
     }
 
+    @Test("stored and original bytes get a table once they differ", arguments: [1024, 3072])
+    func compression(original: Int) {
+        let health = Self.health((1...3).map { Self.seen($0) }) {
+            $0.health?.storedBytes = 1024
+            $0.health?.originalBytes = original
+        }
+        let hasTable = health.text().contains("stored  original\nn1 ")
+        #expect(hasTable == (original > 1024))
+        #expect(health.json.contains(#""storedBytes":1024,"originalBytes":\#(original),"#))
+    }
+
     @Test("the table of memory has all totals, and the parts that are in use")
     func memory() {
         let health = Self.health((1...3).map { Self.seen($0) }) {

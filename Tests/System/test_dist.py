@@ -72,7 +72,8 @@ def test_archive_is_small_and_complete(dist, archive, system):
     expected = [
         "bash-completion/completions/grepvine", "zsh/site-functions/_grepvine",
         "fish/vendor_completions.d/grepvine.fish", "doc/grepvine/LICENSE", "doc/grepvine/copyright",
-        *(f"doc/grepvine/licenses/*{name}*" for name in ["ssl", "lua5.1", "cjson", "msgpack"])]
+        *(f"doc/grepvine/licenses/*{name}*"
+          for name in ["ssl", "lua5.1", "cjson", "msgpack", "zstd", "lz4"])]
     for name in expected:
         assert any(path.stat().st_size for path in share.glob(name)), name
 

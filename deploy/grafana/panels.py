@@ -158,6 +158,12 @@ STORAGE = [
           {NODE: MEMORY_SHARE}),
     Graph("Resident memory", "bytes", "Memory of the process, including buffers and mapped files.",
           {NODE: metric("process_resident_memory_bytes")}),
+    Graph("Data size", "bytes", "All replicas, as stored and without compression.", {
+        "stored": f"sum({metric('data_stored_bytes')})",
+        "original": f"sum({metric('data_original_bytes')})",
+    }),
+    Graph("Inline compression", "Bps", "Data that was compressed while writes waited for memory.",
+          {NODE: rate("compression_inline_bytes_total", "instance")}),
     Graph("Client memory", "bytes", "Memory for clients by use, on the node that holds most.", {
         "{{use}}": f"max by (use) ({metric('client_memory_bytes')})",
         "limit": f"min({metric('client_memory_limit_bytes')})",

@@ -26,6 +26,14 @@ function table(label, headings, figures, rows) {
     h("table", h("thead", h("tr", cells)), h("tbody", rows)));
 }
 
+/** Returns a note on the size of all replicas, if some of their values are compressed. */
+function compressionNote(members) {
+  const [stored, original] = ["storedBytes", "originalBytes"].map((name) =>
+    members.reduce((total, { health }) => total + (health?.[name] ?? 0), 0));
+  return stored < original
+    && h("p.placeholder", `Compression stores ${size(original)} of data in ${size(stored)}.`);
+}
+
 export function memberTable(members, waiting, rates) {
   const rows = members.map((member) => {
     const { name, address, zone, health, partitions, targetPartitions } = member;
@@ -44,6 +52,7 @@ export function memberTable(members, waiting, rates) {
   const figures = ["Replicas", "Keys", "Memory", "Writes/s", "Hints", "Last sync"];
   return [
     table("Members", ["Name", "State", ...figures], 2, rows),
+    compressionNote(members),
     waiting.map(({ name, address, reason }) =>
       h("p.placeholder", `${name} at ${address} is not a member yet: ${reason}.`)),
   ];

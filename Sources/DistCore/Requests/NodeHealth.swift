@@ -18,6 +18,10 @@ package struct NodeHealth: Hashable, Sendable {
     package var activity: NodeActivity?
     /// The node's memory usage by category. It is sent only together with `activity`.
     package var memoryUses: [MemoryUse] = []
+    /// The bytes of live records in memory and spilled, as stored and without compression. They are
+    /// sent only together with `activity`.
+    package var storedBytes = 0
+    package var originalBytes = 0
 
     package init() {}
 }

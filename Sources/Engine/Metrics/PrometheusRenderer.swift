@@ -11,6 +11,7 @@ package enum PrometheusRenderer {
         requests(node.metrics, &report)
         operations(node.metrics.operations, &report)
         store(node.store.statistics, ownedKeys: node.replica.ownedKeys(node.context), &report)
+        compression(node.store.statistics, &report)
         evictions(node, &report)
         ingest(node, &report)
         clientMemory(node, &report)
@@ -144,6 +145,27 @@ package enum PrometheusRenderer {
             "Bytes of live data that compaction on this node copied in order to free old storage "
                 + "blocks.",
             store.copiedBytes)
+    }
+
+    private static func compression(_ store: StoreStatistics, _ report: inout PrometheusWriter) {
+        report.gauge(
+            "data_stored_bytes",
+            "Size of this node's current records, in memory or spilled to disk, in bytes.",
+            store.storedBytes)
+        report.gauge(
+            "data_original_bytes",
+            "Size that this node's current records would have without compression, in bytes.",
+            store.originalBytes)
+        report.gauge(
+            "compressed_values", "Values and chunks that this node stores in compressed form.",
+            store.compression.values)
+        report.gauge(
+            "compression_dictionaries", "Dictionaries that this node keeps for compressed values.",
+            store.compression.dictionaries)
+        report.counter(
+            "compression_inline_bytes_total",
+            "Bytes that this node compressed while a write waited for memory.",
+            store.compression.inlineBytes)
     }
 
     private static func cluster(_ node: borrowing Node, _ report: inout PrometheusWriter) {

@@ -85,6 +85,9 @@ enum InfoReport {
                 node.context.metrics.residentBytes, store.allocatedBytes),
             "mem_segments": String(store.segments),
             "mem_clients_normal": String(node.context.budget.bytes),
+            "data_stored_bytes": String(store.storedBytes),
+            "data_original_bytes": String(store.originalBytes),
+            "compressed_values": String(store.compression.values),
         ])
     }
 

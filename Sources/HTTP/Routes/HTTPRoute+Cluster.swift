@@ -54,7 +54,10 @@ extension HTTPRoute {
         "healthy": .boolean, "problems": .array(of: .string), "warnings": .array(of: .string),
         "members": members(
             with: ["problem": .string.orNull, "recovering": .integer],
-            optional: ["activity": activitySchema, "memoryUse": .object()]),
+            optional: [
+                "activity": activitySchema, "memoryUse": .object(), "storedBytes": .integer,
+                "originalBytes": .integer,
+            ]),
     ])
 
     private static let activitySchema = OpenAPISchema.object([

@@ -42,6 +42,7 @@ package struct OutOfMemoryMonitor {
         "raise --max-memory, delete or expire keys, or run: grepvine config set eviction s3fifo"
 
     /// Describes a disk or memory problem of a node that is still serving; nil if there is none.
+    /// Anonymous users can read the text, so it has no size that depends on compression.
     package func problem(_ context: borrowing NodeContext, _ replica: borrowing LocalReplica)
         -> String?
     {
@@ -50,14 +51,10 @@ package struct OutOfMemoryMonitor {
                 + " served: \(diskError)"
         }
         if let disk = context.metrics.disk, disk.free < disk.largestFile {
-            return
-                "the disk is nearly full (\(disk.free) bytes free); writes will be"
-                + " rejected when it is full"
+            return "the disk is nearly full; writes will be rejected when it is full"
         }
         guard isFull else { return nil }
-        let (used, capacity) = (replica.store.usedBytes, replica.store.maxUsedBytes ?? 0)
-        return "memory is full (\(used) of \(capacity) bytes for records"
-            + " in use), so writes are rejected and only reads and removals are served;"
-            + " \(Self.hint)"
+        return "memory is full (\(replica.store.maxUsedBytes ?? 0) bytes for records), so writes"
+            + " are rejected and only reads and removals are served; \(Self.hint)"
     }
 }

@@ -155,6 +155,8 @@ extension NodeHealth {
         memoryLimit = replica.store.maxUsedBytes
         evicts = context.limits.eviction != .noeviction
         evictableBytes = replica.store.evictableBytes
-        evictions = Int(clamping: replica.store.statistics.evictions.unread)
+        let statistics = replica.store.statistics
+        evictions = Int(clamping: statistics.evictions.unread)
+        (storedBytes, originalBytes) = (statistics.storedBytes, statistics.originalBytes)
     }
 }

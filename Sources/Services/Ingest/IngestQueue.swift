@@ -99,7 +99,8 @@ package struct IngestQueue {
                 size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
         }
         lastRefusal = now
-        let cause = "the documents need \(need) bytes or more, and only \(room) are free"
+        // The free bytes would show a restricted user how well values compress.
+        let cause = "the documents need \(need) bytes or more, and fewer are free"
         throw Failure(.overloaded, cause: cause, outcome: .notApplied)
     }
 

@@ -13,10 +13,24 @@ extension ClusterHealth {
             "name", "state", "address", "keys", "memory", "limit", "recovering", "hints",
             "last sync",
         ]
-        return text + "\n" + layout.paragraph(title)
-            + layout.table(columns, nodes.map(\.row), leftAligned: 3, split: 3)
+        text += "\n" + layout.paragraph(title)
+        return text + layout.table(columns, nodes.map(\.row), leftAligned: 3, split: 3)
             + (nodes.contains { $0.health?.memoryLimit != nil } ? Self.limitNote : "")
-            + memoryTable(layout)
+            + memoryTable(layout) + compressionTable(layout)
+    }
+
+    /// Shows the size of the data on the members that have compressed values.
+    private func compressionTable(_ layout: TextLayout) -> String {
+        var rows: [[String]] = []
+        for node in nodes {
+            guard let health = node.health, health.storedBytes < health.originalBytes else {
+                continue
+            }
+            let sizes = [health.storedBytes, health.originalBytes]
+            rows.append([node.member.name] + sizes.map { ByteSizeFormat.approximate($0) })
+        }
+        guard !rows.isEmpty else { return "" }
+        return "\n" + layout.table(["data", "stored", "original"], rows, leftAligned: 1, split: 2)
     }
 
     /// Shows what holds each member's memory. A part of a total is shown only while it is in use.

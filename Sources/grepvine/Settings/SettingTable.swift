@@ -201,6 +201,11 @@ extension Setting {
             for: nodes + ["load"],
             "Maximum size of one value, up to 16m."),
         Setting(
+            key: "valueCompression", .choice(of: NodeValueCompression.self),
+            to: \.node.limits.valueCompression, .limits, for: nodes,
+            "When this node compresses values in memory and on disk. auto: once half of "
+                + "--max-memory is in use, beginning with values that are not being read."),
+        Setting(
             key: "ingest.maxBody", .bytes(1...(1 << 46)), to: \.node.ingest.maxBodySize, .limits,
             for: nodes, "Maximum size of the body of POST /v1/ingest, after decompression."),
         Setting(

@@ -287,6 +287,7 @@ struct HTTPIngestTests {
         let response = fixture.post("", IngestFixture.lines(0..<100, padding: 50_000))
         #expect(response.has(503, "overloaded", #""stored":0,"#))
         #expect(fixture.keyCount() == 180 && test.metrics.http.bufferedBytes == 0)
+        #expect(response.has(503, "and fewer are free"), "the free bytes depend on compression")
     }
 
     @Test("refused requests are counted, including uploads to an unknown path")

@@ -235,6 +235,7 @@ enum MessageCorpus {
         (activity.writes, activity.greps) = (3, 4)
         report.activity = activity
         report.memoryUses = [MemoryUse("store", 1 << 33), MemoryUse("clients.greps", 0)]
+        (report.storedBytes, report.originalBytes) = (5, 1 << 34)
         return report
     }()
 

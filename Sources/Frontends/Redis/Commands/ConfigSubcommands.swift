@@ -30,6 +30,7 @@ enum ConfigSubcommands {
             ("slowlog-max-len", String(client.commandStats.settings.slowlogMaxLength)),
             ("tcp-keepalive", "0"),
             ("timeout", "0"),
+            ("value-compression", node.context.configuration.limits.valueCompression.rawValue),
         ]
     }
 

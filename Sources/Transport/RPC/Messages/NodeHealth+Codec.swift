@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ condition: NodeHealth) {
-        writeArray(count: condition.activity == nil ? 7 : 12)
+        writeArray(count: condition.activity == nil ? 7 : 14)
         if let complaint = condition.problem { write(complaint) } else { writeNil() }
         write(count: condition.keys)
         write(count: condition.memory)
@@ -21,13 +21,15 @@ extension MsgpackWriter {
             write(use.name)
             write(count: use.bytes)
         }
+        write(count: condition.storedBytes)
+        write(count: condition.originalBytes)
     }
 }
 
 extension MsgpackReader {
     package mutating func readNodeCondition() throws(MsgpackError) -> NodeHealth {
-        let count = try readArrayCount(upTo: 12)
-        guard count == 7 || count >= 11 else { throw .invalid("an array of 7, 11 or 12 elements") }
+        let count = try readArrayCount(upTo: 14)
+        guard count == 7 || count >= 11 else { throw .invalid("an array of 7 or over 10 elements") }
         var condition = NodeHealth()
         if try !readNilIfPresent() { condition.problem = try readString() }
         condition.keys = try readCount()
@@ -43,11 +45,13 @@ extension MsgpackReader {
         activity.writes = try readCount()
         activity.greps = try readCount()
         condition.activity = activity
-        guard count == 12 else { return condition }
+        guard count >= 12 else { return condition }
         condition.memoryUses = try readList { (reader) throws(MsgpackError) in
             try reader.enterArray(2)
             return MemoryUse(try reader.readString(), try reader.readCount())
         }
+        if count >= 13 { condition.storedBytes = try readCount() }
+        if count >= 14 { condition.originalBytes = try readCount() }
         return condition
     }
 }
