@@ -104,6 +104,7 @@ extension Simulator {
         // The workload continues briefly while the cluster heals.
         run(until: now + Self.second)
         areClientsEnabled = false
+        for machine in machines { checkCompression(on: machine) }
         for machine in machines { checkPrefixLookup(on: machine) }
         run(until: now + 3 * Self.second)
         suspendFollowers()
@@ -118,6 +119,7 @@ extension Simulator {
         checkSlowTransfer()
         if plan.losesUnsyncedWrites { checkPowerFailures() }
         for process in machines.compactMap(\.process) { countRareEvents(of: process) }
+        for machine in machines { checkCompression(on: machine) }
     }
 
     private func countKindOfRun() {
@@ -134,6 +136,7 @@ extension Simulator {
         if plan.fullMemory != nil, plan.topologyScript != nil {
             count("run with full memory and topology changes")
         }
+        if plan.hasCompression { count("run with compression") }
         if plan.bandwidth != nil { count("run with slow links") }
         if !plan.allowsFastPath { count("run without fast path") }
     }

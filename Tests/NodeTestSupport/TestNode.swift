@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineScripting
+import GrepvineStorage
 import GrepvineTransport
 
 @testable import GrepvineEngine
@@ -29,6 +30,7 @@ final class TestNode {
         var configuration = NodeConfiguration()
         configuration.name = "n\(id.high)"
         configuration.scriptEngine = .lua
+        configuration.limits.valueCompression = .off
         configure(&configuration)
         now = MonotonicAndWallTime(instant: Instant(nanoseconds: 1_000_000_000), wall: Self.start)
         node = Node(
@@ -42,7 +44,7 @@ final class TestNode {
         return body(&node)
     }
 
-    /// Advances time, waking the node at each of its deadlines.
+    /// Advances time, waking the node at each of its deadlines and running its compression jobs.
     func advance(_ time: Duration) {
         let end = now.instant + time
         while node.nextWake < end {
@@ -56,6 +58,15 @@ final class TestNode {
     private func move(_ step: Duration) {
         now = MonotonicAndWallTime(instant: now.instant + step, wall: now.wall + step)
         node.handle(.wake, at: now)
+        guard node.configuration.limits.valueCompression != .off else { return }
+        while let index = effects.firstIndex(where: Self.isCompression) {
+            let effect = node.effects.remove(at: index)
+            _ = search(effect)
+        }
+    }
+
+    private static func isCompression(_ effect: NodeEffect) -> Bool {
+        if case .compress = effect { true } else { false }
     }
 
     // These accessors exist because `#expect` copies its operands and `Node` is noncopyable.
@@ -75,13 +86,13 @@ final class TestNode {
     }
     var hasOpenGreps: Bool { !node.greps.streams.isEmpty || !node.greps.localSearches.isEmpty }
 
-    /// Executes a search or a password hash synchronously, in place of its worker thread. Returns
-    /// false for other effects.
+    /// Executes the task of a worker thread synchronously. Returns false for other effects.
     func search(_ effect: NodeEffect) -> Bool {
         switch effect {
         case .search(let task): searches.submit(task, now: now.instant)
         case .credentials(let task): node.handle(.credentials(task.run()), at: now)
         case .decode(let task, let id): node.context.effects.append(.reply(task(), id))
+        case .compress(let job): node.handle(.compressed(job.run()), at: now)
         case .match(let command): matcher.submit(command)
         case .searchNext(let id, let allowance): searches.requestBatch(id, allowance: allowance)
         case .searchCancel(let id):

@@ -115,10 +115,9 @@ final class ThreeNodeCluster {
 
     /// Returns the value of `key` in the local store of the node at `index`.
     func value(of key: String, at index: Int) -> String? {
-        let key = Key(key)
-        return key.bytes.withUnsafeBytes { bytes in
-            let hash = nodes[index].node.store.hash(of: bytes, partition: Partition(of: key))
-            return nodes[index].node.store.find(bytes, hash)?.record.value
-        }.map { String(decoding: $0, as: UTF8.self) }
+        guard let stored = nodes[index].node.store.find(Key(key)),
+            let record = nodes[index].node.store.original(of: stored)
+        else { return nil }
+        return String(decoding: record.value, as: UTF8.self)
     }
 }

@@ -173,6 +173,8 @@ public struct NodeConfiguration: Sendable {
         case singleOwnerListings
         /// A node that stops after a failed sync still writes a checkpoint (violates D1).
         case checkpointAfterFailedSync
+        /// The files of dictionaries are not synced, and a power failure loses them (violates D1).
+        case unsyncedDictionaries
         /// A restart after a power failure keeps the records that follow a lost one (violates D2).
         case recordsAfterGaps
         /// A restart after a power failure keeps the roots that lack chunks, and the tombstones of

@@ -25,7 +25,7 @@ extension Simulator {
         for partition in Partition.all where process.node.store.digest(of: partition) != .empty {
             _ = process.node.store.scan(in: partition) { view in
                 guard view.isLive(at: time) else { return true }
-                if view.contentType.isChunk { stored.insert(view.record.key) }
+                if view.contentType.isChunk { stored.insert(Key(Array(view.key))) }
                 guard view.contentType.isChunked else { return true }
                 let root = view.record
                 for name in ChunkedList.names(in: root.value) {

@@ -138,7 +138,7 @@ extension Simulator {
     private func contents(of partition: Partition, _ process: SimulatedProcess) -> [Record] {
         var records: [Record] = []
         _ = process.node.store.scan(in: partition) { view in
-            var record = view.record
+            var record = original(of: view, in: process)
             if record.isExpired(at: wall + .seconds(1)) {
                 record = .tombstone(record.key, record.version)
             }

@@ -73,7 +73,7 @@ package struct SimulationPlan: Sendable {
     /// Whether those clients also send several transactions at once, which then commit in groups.
     private(set) var hasTransactionBursts = false
     package private(set) var hotKeys: Int
-    package private(set) var coldKeys: Int
+    package var coldKeys: Int
     /// Maximum pause between two operations of a client.
     package private(set) var maxThinkTime: Duration
     package private(set) var faultSchedules: [FaultSchedule]
@@ -121,6 +121,9 @@ package struct SimulationPlan: Sendable {
     package var clientMemory: Int?
     /// Whether the time slices of some nodes end at random.
     var hasRandomSlices = false
+    /// The modes from which a node draws at each start; empty in a run without compression.
+    var compressionModes: [NodeValueCompression] = []
+    var hasCompression: Bool { !compressionModes.isEmpty }
 
     /// Whether a node restarts after the faults, while the memory is still full.
     package private(set) var restartsFullNode = false
@@ -137,7 +140,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 11
+    package static let latestRevision = 12
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -188,6 +191,14 @@ package struct SimulationPlan: Sendable {
         hasEncodedValues = revision >= 10 && seed % 5 == 2 && memoryLimit == nil
         hasRandomSlices = revision >= 11
         if revision >= 11 { addStalledClients(seed: seed) }
+        if revision >= 12 { addCompression(seed: seed) }
+    }
+
+    /// Adds compression, except with full memory, which compressed ballast would never fill.
+    private mutating func addCompression(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 20 << 56)
+        guard fullMemory == nil, random.oneIn(3) else { return }
+        compressionModes = random.oneIn(3) ? [.always] : [.always, .always, .auto, .off]
     }
 
     /// Adds stalled clients, unless the store or the links are too small for their values.
@@ -399,6 +410,8 @@ package struct SimulationPlan: Sendable {
             configuration.limits.maxClientMemory = clientMemory
             configuration.limits.largeReservationSize = 16
         }
+        configuration.limits.valueCompression = .off
+        configuration.limits.minCompressionBytes = 2 << 10
         configuration.limits.allowsFastPath = allowsFastPath
         configuration.limits.searchBatchSize = searchBatch
         // Large collections are stored in chunks. A tiny chunk size makes most of the workload's

@@ -121,6 +121,7 @@ extension Simulator {
             log { "power failure" }
             count("power failure with unsynced writes")
             for machine in failing {
+                countIfCompressed("power failure", on: machine)
                 crash(machine.index)
                 machine.wal?.losePower(&random)
             }

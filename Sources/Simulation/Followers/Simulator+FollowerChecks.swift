@@ -72,8 +72,10 @@ extension Simulator {
         let processes = machines.compactMap(\.process)
         for (key, write) in writes.sorted(by: { $0.key < $1.key })
         where key.bytes.starts(with: follower.prefix) {
-            let records = processes.compactMap { $0.node.store.find(key) }
-            guard let newest = records.max(by: { $0.version < $1.version }),
+            let records = processes.compactMap { process in
+                process.node.store.find(key).map { (view: $0, process: process) }
+            }
+            guard let (newest, process) = records.max(by: { $0.view.version < $1.view.version }),
                 newest.version == write.version
             else { continue }
             let isLasting = !newest.isTombstone && newest.expiry == nil && !checker.allowsEviction
@@ -81,7 +83,8 @@ extension Simulator {
                 beganAfterStart(write, of: follower)
                     || follower.query.start == .existing && isLasting,
                 follower.query.grep.map({
-                    isLasting && !newest.isStub && Self.isMatch(newest.record.value, $0)
+                    isLasting && !newest.isStub
+                        && Self.isMatch(original(of: newest, in: process).value, $0)
                 }) ?? true
             else { continue }
             count("write checked when a follower caught up")
@@ -116,7 +119,7 @@ extension Simulator {
             for partition in Partition.all where process.node.store.keys(in: partition) > 0 {
                 _ = process.node.store.scan(in: partition) { view in
                     guard !view.isTombstone, !view.contentType.isHidden else { return true }
-                    let record = view.record
+                    let record = original(of: view, in: process)
                     if record.version > states[record.key]?.stored?.version ?? .zero {
                         states[record.key] = FinalKeyState(stored: record, isSpilled: view.isStub)
                     }

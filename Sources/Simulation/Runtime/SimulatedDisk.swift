@@ -125,16 +125,19 @@ final class SimulatedDisk: WriteAheadLogStorage, @unchecked Sendable {
     }
 
     /// Returns the persisted state that a restarting node loads.
-    func read() -> PersistedLogContents? {
+    func read(bug: NodeConfiguration.PlantedBug?) -> PersistedLogContents? {
         (writtenEnd, syncedEnd) = (nil, nil)
         guard let checkpoint else { return nil }
         files = files.filter { !checkpoint.isObsolete($0.key) && !$0.value.bytes.isEmpty }
-        let segments = files.sorted { $0.key < $1.key }.map { serial, file in
+        var segments = files.sorted { $0.key < $1.key }.map { serial, file in
             guard let segment = MemorySegment(bytes: file.capacity + MemorySegment.padding) else {
                 preconditionFailure("cannot allocate a segment of \(file.capacity) bytes")
             }
             segment.buffer.copyBytes(from: file.bytes)
             return PersistedSegment(serial: serial, segment: segment)
+        }
+        if bug == .unsyncedDictionaries, mayLackUnsyncedRecords {
+            segments.removeAll { $0.dictionary != nil }
         }
         return PersistedLogContents(
             segments: segments, checkpoint: checkpoint,

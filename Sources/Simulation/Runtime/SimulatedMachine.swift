@@ -4,6 +4,7 @@ import GrepvineFrontends
 import GrepvineReplication
 import GrepvineScan
 import GrepvineServices
+import GrepvineStorage
 import GrepvineTransport
 
 /// A simulated host. It holds the state that survives a crash of its node: network address, clock
@@ -111,7 +112,7 @@ final class SimulatedProcess {
         self.vault = vault
         node = Node(
             configuration: configuration, state: state, seed: seed, now: now, segmentLog: records,
-            persisted: records?.read())
+            persisted: records?.read(bug: configuration.plantedBug))
     }
 
     func endSlicesAtRandom(seed: UInt64) {
@@ -164,6 +165,7 @@ enum SimulatedEvent {
     case closedAtCallee(SimulatedConnection)
     case search(machine: Int, boot: Int)
     case index(machine: Int, boot: Int, TrigramIndexTask)
+    indirect case compress(machine: Int, boot: Int, CompressionJob)
     /// A client's request reaches a node.
     case request(machine: Int, operation: Int)
     case clientDisconnect(machine: Int, boot: Int, session: UInt64)
@@ -192,7 +194,7 @@ enum SimulatedEvent {
     var machine: Int? {
         switch self {
         case .request(let machine, _), .wake(let machine, _), .connect(let machine, _, _),
-            .search(let machine, _), .index(let machine, _, _),
+            .search(let machine, _), .index(let machine, _, _), .compress(let machine, _, _),
             .clientDisconnect(let machine, _, _):
             machine
         case .datagram(_, _, let target): target

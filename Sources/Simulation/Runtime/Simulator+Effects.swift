@@ -111,6 +111,7 @@ extension Simulator {
             guard process.links[peer]?.connection == nil else { return }
             queue.add(.connect(machine: machine.index, boot: machine.boot, peer: peer), at: now)
         case .search(let task):
+            countIfCompressed("grep", on: machine)
             process.searches.submit(task, now: moment(machine).instant)
             scheduleSearch(machine, process)
         case .searchNext(let id, let allowance):
@@ -126,7 +127,13 @@ extension Simulator {
             // Indexing takes a fixed 200 ms, as for a full segment, and consumes no random numbers.
             queue.add(
                 .index(machine: machine.index, boot: machine.boot, task), at: now + 200_000_000)
+        case .compress(let job):
+            // Some jobs take so long that their records are overwritten, moved or evicted.
+            let longest: Int64 = compressionRandom.oneIn(8) ? 500_000_000 : 5_000_000
+            let delay = Int64.random(in: 50_000...longest, using: &compressionRandom)
+            queue.add(.compress(machine: machine.index, boot: machine.boot, job), at: now + delay)
         case .persist(let state):
+            if state.topology?.plan != nil { countIfCompressed("move", on: machine) }
             if machine.hasDisk { machine.persistedState = state }
             observe(state, of: machine, process)
         case .resolve, .diagnoseSeeds, .chaos, .credentials, .decode, .accessChanged: break

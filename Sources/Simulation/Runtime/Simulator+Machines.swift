@@ -18,11 +18,15 @@ extension Simulator {
         let vault = plan.isEncrypted ? makeKeyVault(machine) : nil
         configuration.gossipEncryption = plan.isEncrypted ? .require : .off
         configuration.keyring = vault?.ring
+        if plan.hasCompression {
+            configuration.limits.valueCompression = compressionRandom.pick(plan.compressionModes)
+        }
         let seed = random.next()
         machine.process = SimulatedProcess(
             configuration: configuration, state: state, vault: vault, seed: seed,
             now: moment, records: machine.wal)
         if plan.hasRandomSlices, seed % 4 == 0 { machine.process?.endSlicesAtRandom(seed: seed) }
+        checkCompression(on: machine)
         startTracing(machine)
         writeCheckpoint(of: machine, leavesFiles: false)
         drainEffects(machine)
@@ -67,6 +71,7 @@ extension Simulator {
         let machine = machines[index]
         guard let process = machine.process else { return }
         log { "crash n\(index)" }
+        checkCompression(on: machine)
         stopTracing(process)
         machine.process = nil
         machine.isPaused = false
@@ -110,6 +115,7 @@ extension Simulator {
         blackouts += 1
         if plan.rewindsClocks { rewindClocks() }
         for machine in machines where machine.process != nil {
+            countIfCompressed("blackout", on: machine)
             crash(machine.index)
             if plan.isSynced { machine.wal?.losePower(&random) }
             let pause = Int64.random(in: 50...2_000, using: &random) * 1_000_000

@@ -19,6 +19,7 @@ final class Simulator {
     var random: SeededGenerator
     /// The generator of the stalled clients.
     lazy var stallRandom = SeededGenerator(seed: plan.seed ^ 19 << 56)
+    lazy var compressionRandom = SeededGenerator(seed: plan.seed ^ 20 << 56)
     var trace: Trace
     var lastSessionID: UInt64 = 1 << 32
     /// Scratch space for indexing, shared by all machines because it is large.
@@ -177,6 +178,7 @@ final class Simulator {
         case .closedAtCallee(let connection): handleCloseAtCallee(connection)
         case .search(let machine, let boot): search(machine, boot: boot)
         case .index(let machine, let boot, let task): index(machine, boot: boot, task)
+        case .compress(let machine, let boot, let job): compress(machine, boot: boot, job)
         case .request(let machine, let operation): receive(request: operation, at: machine)
         case .clientDisconnect(let machine, let boot, let session):
             drive(machine, boot: boot) { $0.handle(.sessionClosed(session), at: $1) }

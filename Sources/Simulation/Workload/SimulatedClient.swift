@@ -144,7 +144,7 @@ struct KeyValueWorkload {
         case 45..<80:
             let expires = Int.random(in: 0..<8, using: &random) == 0
             let ttl = Duration.milliseconds(Int64.random(in: 100...4_000, using: &random))
-            let value = value(for: key, &random)
+            let value = value(for: key, at: wall, &random)
             return .init(.set(value: value, expiry: expires ? wall + ttl : nil), key, level)
         case 80..<92: return .init(.delete, key, level)
         default:
@@ -169,8 +169,10 @@ struct KeyValueWorkload {
         }
     }
 
-    /// Returns a unique value of two lines. If memory is limited, a long third line is added.
-    private mutating func value(for key: Key, _ random: inout SeededGenerator) -> [UInt8] {
+    /// Returns a unique value of two lines. Limited memory and compression add a long third line.
+    private mutating func value(
+        for key: Key, at wall: WallTime, _ random: inout SeededGenerator
+    ) -> [UInt8] {
         written += 1
         let first = Self.words[Int.random(in: 0..<Self.words.count, using: &random)]
         let second = Self.words[Int.random(in: 0..<Self.words.count, using: &random)]
@@ -178,6 +180,11 @@ struct KeyValueWorkload {
         if plan.hasEncodedValues {
             // An unreadable value would cause a gap in a followed grep.
             return EncodedValues.encode(text, number: written, allowsUnreadable: !plan.hasFollowers)
+        }
+        if plan.hasCompression {
+            let length = Int.random(
+                in: 200..<(plan.memoryLimit == nil ? 400 : 24_000), using: &random)
+            return text + [10] + CompressiblePadding.make(length: length, at: wall, &random)
         }
         guard plan.evictingMemory ?? plan.spillingMemory != nil else { return text }
         let padding = Int.random(in: 0..<24_000, using: &random)

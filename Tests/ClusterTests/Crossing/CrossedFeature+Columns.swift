@@ -5,8 +5,11 @@ import Testing
 extension CrossedFeature {
     static let all = [
         backup, grep, keys, del, expiry, eviction, fullMemory, flushAll, restart, httpKeys, ingest,
-        quorumGrep, jobs, exportAndImport, changesAndMCP,
+        quorumGrep, jobs, exportAndImport, changesAndMCP, compression,
     ]
+
+    /// A limit that the model's values reach, which they would not if they were compressed.
+    private static let smallMemory = ["--max-memory", "16m", "--value-compression", "off"]
 
     static let backup = CrossedFeature(name: "backup and restore", flushes: true) { cluster in
         try cluster.delete(cluster.createGroup("deleted"))
@@ -66,7 +69,7 @@ extension CrossedFeature {
     }
 
     static let eviction = CrossedFeature(
-        name: "eviction", flags: ["--max-memory", "16m", "--eviction", "s3fifo"]
+        name: "eviction", flags: smallMemory + ["--eviction", "s3fifo"]
     ) { cluster in
         // A group has 0.9 MB, so this writes twice the limit.
         for round in 0..<36 { try cluster.createGroup("round\(round)") }
@@ -84,8 +87,7 @@ extension CrossedFeature {
         try cluster.delete(cluster.values.map(\.key).filter { !$0.hasPrefix("round35:") })
     }
 
-    static let fullMemory = CrossedFeature(name: "full memory", flags: ["--max-memory", "16m"]) {
-        cluster in
+    static let fullMemory = CrossedFeature(name: "full memory", flags: smallMemory) { cluster in
         var filler = MemoryFiller(cluster: cluster)
         let keys = try cluster.createGroup("full")
         for key in keys {
@@ -134,9 +136,34 @@ extension CrossedFeature {
         try cluster.modify(keys)
         try await cluster.restart(Array(cluster.nodes))
     }
+
+    static let compression = CrossedFeature(
+        name: "compression", flags: ["--value-compression", "always"], isPersistent: true,
+        flushes: true
+    ) { cluster in
+        try await cluster.awaitCompression()
+        try await CrossedFeature.backup.scenario(cluster)
+        try await cluster.awaitCompression()
+        try await cluster.restart(Array(cluster.nodes))
+        try await cluster.awaitCompression()
+    }
 }
 
 extension ModelCluster {
+    /// Waits until each node needs less memory than the large values of one type would take
+    /// without compression.
+    fileprivate func awaitCompression() async throws {
+        try await awaitSync()
+        // The end of an open segment is compressed only once it has 64 KiB.
+        let filler = String(repeating: "x", count: 64 << 10)
+        try perform([["SET", "filler", filler]], on: nil)
+        try perform([["DEL", "filler"]], on: nil)
+        let strings = values.filter { $0.kind.isLarge && $0.kind.type == .string }
+        let limit = strings.reduce(0) { $0 + $1.elements.count * $1.elementLength }
+        if try await poll(until: { try memoryInUse().allSatisfy { $0 < limit } }) { return }
+        fail(nil, "not compressed: \(try memoryInUse()) bytes in use, expected less than \(limit)")
+    }
+
     /// Appends to a value until a write is refused for lack of memory.
     fileprivate func growUntilRefused(_ key: String) throws {
         for _ in 0..<100 {
