@@ -76,7 +76,7 @@ extension ClusterTests {
                 try #require(cluster.log(2).contains("settings-differ"))
 
                 let refused = try await Self.tool("config set eviction lru", at: 0, cluster)
-                try #require(refused.code != 0 && refused.output.contains("noeviction or s3fifo"))
+                try #require(refused.code != 0 && refused.output.contains("noeviction, s3fifo"))
                 let set = try await Self.tool("config set eviction s3fifo", at: 0, cluster)
                 try #require(set.code == 0, "\(set.output)")
                 try #require(set.output.contains("version 2, applied by 3 of 3 members"))

@@ -109,7 +109,7 @@ extension ClientEventLoop {
         instruments?.adopted(fetched)
         sharedTopology.withLock { $0 = fetched }
         // Eviction may have been enabled since the handshakes.
-        if fetched.settings.values["eviction"] == "s3fifo" {
+        if fetched.settings.values["eviction", default: "noeviction"] != "noeviction" {
             for link in links.values { link.keepsAllInMemory = false }
         }
         updateMemberLinks()

@@ -8,7 +8,7 @@ package struct NodeHealth: Hashable, Sendable {
     package var memory = 0
     /// The limit on `memory` in bytes; nil if there is none.
     package var memoryLimit: Int?
-    /// Whether the node evicts values at its memory limit. If false, it rejects writes.
+    /// Whether the node may evict any value at its memory limit. If false, it can become full.
     package var evicts = false
     /// Number of unexpired values that the node has chosen to evict since it started.
     package var evictions = 0

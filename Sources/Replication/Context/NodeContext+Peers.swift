@@ -127,7 +127,7 @@ extension NodeContext {
     /// see which keys are read (rule E1). A suspected peer ranks after all others.
     @inline(__always)
     func readRank(ofPeer peer: Int) -> Int {
-        let isRemote = peers.all[peer].isInOtherZone && limits.eviction != .s3fifo
+        let isRemote = peers.all[peer].isInOtherZone && limits.eviction == .noeviction
         return peers.all[peer].health.rank(at: now.instant) + (isRemote ? 4 : 0)
             + (peers.all[peer].liveness == .suspect ? 128 : 0)
     }

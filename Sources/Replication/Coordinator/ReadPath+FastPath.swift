@@ -113,7 +113,7 @@ extension ReadPath {
     ) -> (ownerIndex: Int, peer: Int)? {
         var best: (ownerIndex: Int, peer: Int)?
         var lowest = (rank: Int.max, order: Int.max)
-        let prefersSuccessor = read.isLocalOwner && context.limits.eviction != .s3fifo
+        let prefersSuccessor = read.isLocalOwner && context.limits.eviction == .noeviction
         for rotation in 0..<context.routes.ownerCount(of: read.hash.partition) {
             let owner = context.routes.owner(rotation, of: read.hash.partition)
             let (ownerIndex, peer) = (owner.preference, owner.peer)

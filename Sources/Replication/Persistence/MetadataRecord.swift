@@ -12,6 +12,8 @@ enum MetadataRecord: Hashable {
     case promise(Version, Key, transaction: CommitRecord.ID?)
     /// Values were evicted, so repair must not restore older versions from other owners (rule E1).
     case evictions
+    /// Replaces `evictions` under `volatile-s3fifo`: no later version is in the eviction history.
+    case evictionsUpTo(HybridTimestamp)
     /// The highest timestamp seen. Timestamps can remain ahead of the wall clock after the
     /// cluster's clocks ran fast for a while (rule V3).
     case clock(HybridTimestamp)
@@ -53,6 +55,9 @@ enum MetadataRecord: Hashable {
             bytes.write(8 as UInt8)
             bytes.write(raw: root.encoded())
         case .evictions: bytes.write(4 as UInt8)
+        case .evictionsUpTo(let clock):
+            bytes.write(9 as UInt8)
+            bytes.write(clock.rawValue)
         case .clock(let clock):
             bytes.write(5 as UInt8)
             bytes.write(clock.rawValue)
@@ -105,6 +110,9 @@ enum MetadataRecord: Hashable {
             }
             guard let root else { return nil }
             self = .withheldRoot(root)
+        case 9:
+            guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
+            self = .evictionsUpTo(HybridTimestamp(rawValue: clock))
         default: return nil
         }
     }

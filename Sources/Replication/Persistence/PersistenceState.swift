@@ -16,7 +16,8 @@ struct PersistenceState {
     /// A sequence number that advances with each metadata record logged and each partition reset (a
     /// drop of its records). It shows which of them a checkpoint covers.
     private var metadataSequence: UInt64 = 0
-    private var hasLoggedEvictions = false
+    /// The last `evictions` or `evictionsUpTo` that was logged.
+    private var loggedEvictions: MetadataRecord?
     var withheld = WithheldRecords()
     /// Whether a purge horizon has changed since the last checkpoint. After a power failure only
     /// the checkpoint's horizons count.
@@ -77,8 +78,10 @@ extension PersistenceState {
             (checkpoint?.metadataRecords ?? [])
             + later.sorted { $0.number < $1.number }.map(\.bytes)
         for record in records.compactMap(MetadataRecord.init(decoding:)) {
-            restore(record, loaded.latest, &store, &horizons, &promises, &context)
+            restore(record, &store, &horizons, &promises, &context)
         }
+        if loggedEvictions == .evictions { store.raiseEvictionFloors(upTo: loaded.latest) }
+        if case .evictionsUpTo(let end)? = loggedEvictions { store.raiseEvictionFloors(upTo: end) }
         if isIntact { context.progress.trustLog() }
         if persisted.mayLackUnsyncedRecords || checkpoint?.isComplete == false,
             context.configuration.plantedBug != .receivedRootsWithoutChunks
@@ -127,7 +130,7 @@ extension PersistenceState {
     }
 
     private mutating func restore(
-        _ record: MetadataRecord, _ latest: HybridTimestamp, _ store: inout RecordStore,
+        _ record: MetadataRecord, _ store: inout RecordStore,
         _ horizons: inout PurgeHorizonTable, _ promises: inout PaxosPromises,
         _ context: inout NodeContext
     ) {
@@ -150,9 +153,7 @@ extension PersistenceState {
         case .withheldRoot(let root):
             withheld.insert(root, isReceived: false)
             context.clock.advance(root.version.clock)
-        case .evictions:
-            hasLoggedEvictions = true
-            store.raiseEvictionFloors(upTo: latest)
+        case .evictions, .evictionsUpTo: loggedEvictions = record
         }
     }
 
@@ -169,13 +170,25 @@ extension PersistenceState {
     }
 
     func hasUnloggedEvictions(_ store: borrowing RecordStore) -> Bool {
-        store.hasEvicted && !hasLoggedEvictions
+        guard store.hasEvicted else { return false }
+        return loggedEvictions != Self.evictions(of: store)
+    }
+
+    private static func evictions(of store: borrowing RecordStore) -> MetadataRecord {
+        store.configuration.evictsOnlyExpiring ? .evictionsUpTo(store.evictedUpTo) : .evictions
     }
 
     /// Appends to the write-ahead log a marker that values have been evicted (once), and the purge
     /// horizons that have changed.
     mutating func appendChanges(of horizons: inout PurgeHorizonTable, to store: inout RecordStore) {
-        if hasUnloggedEvictions(store) { hasLoggedEvictions = append(.evictions, to: &store) }
+        if hasUnloggedEvictions(store) {
+            let record = Self.evictions(of: store)
+            if append(record, to: &store) {
+                // After a power failure only the checkpoint's record counts.
+                if loggedEvictions != nil { _ = requestCheckpoint() }
+                loggedEvictions = record
+            }
+        }
         guard !horizons.unpersisted.isEmpty else { return }
         let changed = horizons.unpersisted.filter { resets[$0] == nil }
         for partition in changed.sorted(by: { $0.number < $1.number }) {
@@ -253,7 +266,7 @@ extension PersistenceState {
     ) -> Checkpoint {
         var records = horizons.entries.map { MetadataRecord.horizon($0) }
         records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
-        if hasLoggedEvictions { records.append(.evictions) }
+        if let loggedEvictions { records.append(loggedEvictions) }
         records += [.clock(context.clock.latest), .logEnd(store.logEnd)]
         records += withheld.loggedRoots.map { .withheldRoot($0) }
         records.append(.progress(context.progress.own, of: context.id))

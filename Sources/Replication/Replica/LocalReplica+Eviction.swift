@@ -69,9 +69,10 @@ extension NodeConfiguration {
     package func makeStore(in topology: Topology?, spills: Bool, seed: UInt64) -> RecordStore {
         var settings = StoreConfiguration(
             memoryLimit: limits.maxMemory,
-            evicts: limits.eviction == .s3fifo, spills: spills,
+            evicts: limits.eviction != .noeviction, spills: spills,
             evictionHistorySize: limits.evictionHistorySize,
             seed: seed)
+        settings.evictsOnlyExpiring = settings.evicts && limits.eviction == .volatileS3fifo
         settings.compression = limits.valueCompression.mode
         if let bytes = limits.minCompressionBytes { settings.minCompressionBytes = bytes }
         var store = RecordStore(configuration: settings)

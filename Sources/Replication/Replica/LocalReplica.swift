@@ -329,6 +329,12 @@ extension LocalReplica {
 
     mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
 
+    mutating func takeNominations() -> [(key: Key, version: Version)] { store.takeNominations() }
+
+    mutating func endNomination(of key: Key, wasDeleted: Bool) {
+        store.endNomination(of: key, wasDeleted: wasDeleted)
+    }
+
     /// Evicts a key that another owner has evicted.
     mutating func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version) {
         _ = store.evictRecord(of: key, hash, upTo: version)

@@ -22,6 +22,7 @@ package struct StoreMaintenance {
     mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         store.releaseIdleSpare()
         store.tickCompression()
+        store.tickNominations()
         store.use(hugePages: !context.isRebalancingUnderLoad)
         updateEvictionPartitions(&store, context)
         compactionBudget = 1 << 20
@@ -65,10 +66,11 @@ package struct StoreMaintenance {
     private func updateEvictionPartitions(
         _ store: inout RecordStore, _ context: borrowing NodeContext
     ) {
-        store.setEvictionPolicy(evicts: context.limits.eviction == .s3fifo)
+        let policy = context.limits.eviction
+        store.setEvictionPolicy(
+            evicts: policy != .noeviction, onlyExpiring: policy == .volatileS3fifo)
         // Only eviction needs coordination. Spilling values to disk is local to each node.
-        guard context.configuration.limits.eviction == .s3fifo, let topology = context.topology
-        else { return }
+        guard policy != .noeviction, let topology = context.topology else { return }
         let owned = topology.partitions(ownedBy: context.id)
         let reachable = topology.members.map { context.isReachable($0.id) }
         let deciding = owned.filter { partition in

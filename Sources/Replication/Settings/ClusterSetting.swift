@@ -32,7 +32,8 @@ package struct ClusterSetting: Sendable {
     package static let all: [ClusterSetting] = [
         ClusterSetting("eviction", "eviction", \.limits.eviction, .eviction) {
             // A rejected write can be repeated, but an eviction cannot be undone.
-            $0.contains(.noeviction) ? .noeviction : .s3fifo
+            $0.contains(.noeviction)
+                ? .noeviction : $0.contains(.volatileS3fifo) ? .volatileS3fifo : .s3fifo
         },
         ClusterSetting(
             "read-consistency", "read.consistency", \.readConsistency, .consistency, strongest),

@@ -316,6 +316,9 @@ public enum NodeEviction: String, Sendable, CaseIterable {
     case noeviction
     /// Evicts values that were not read recently, using S3-FIFO (Yang et al., SOSP 2023).
     case s3fifo
+    /// Like `s3fifo`, but evicts only keys that have an expiry. Writes are rejected as overloaded
+    /// when none is left.
+    case volatileS3fifo = "volatile-s3fifo"
 }
 
 /// A node's timeouts for reads, writes and greps.

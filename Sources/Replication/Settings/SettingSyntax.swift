@@ -13,7 +13,8 @@ package struct SettingSyntax<Value>: Sendable {
 extension SettingSyntax<Eviction> {
     static var eviction: Self {
         Self(
-            expected: "noeviction or s3fifo", parse: { Eviction(rawValue: $0.lowercased()) },
+            expected: "noeviction, s3fifo or volatile-s3fifo",
+            parse: { Eviction(rawValue: $0.lowercased()) },
             format: { $0.rawValue })
     }
 }

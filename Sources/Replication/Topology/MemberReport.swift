@@ -5,7 +5,7 @@ package struct MemberReport: Equatable {
     var settings: MemberSettings
     /// Whether the node has a topology and all its partitions count towards quorums.
     package var isInSync: Bool
-    /// Whether the node, or a member that it has heard from, has the policy `noeviction`.
+    /// Whether the node has `noeviction`, or has heard from a member with another policy.
     var knowsNonEvictingMember: Bool
     var marker: ProgressMarker
     /// See `ProgressMarkers.startedFrom`.
@@ -32,6 +32,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
         static let knowsNonEvictingMember = Flags(rawValue: 4)
         static let trustsLog = Flags(rawValue: 8)
         static let hasFlagValues = Flags(rawValue: 16)
+        static let evictsExpiring = Flags(rawValue: 32)
     }
 
     init(_ report: MemberReport, markers: [NodeID: ProgressMarker] = [:]) {
@@ -42,6 +43,7 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
     package func encoded() -> [UInt8] {
         let settings = report.settings
         var flags: Flags = settings.eviction == .s3fifo ? .evicts : []
+        if settings.eviction == .volatileS3fifo { flags.insert(.evictsExpiring) }
         if report.isInSync { flags.insert(.isInSync) }
         if report.knowsNonEvictingMember { flags.insert(.knowsNonEvictingMember) }
         if report.startedFrom != nil { flags.insert(.trustsLog) }
@@ -76,7 +78,8 @@ package struct MemberReportMessage: DecodablePeerMessage, Equatable {
             Self.validReplicas.contains(replicas)
         else { return nil }
         let settings = MemberSettings(
-            eviction: flags.contains(.evicts) ? .s3fifo : .noeviction,
+            eviction: flags.contains(.evicts)
+                ? .s3fifo : flags.contains(.evictsExpiring) ? .volatileS3fifo : .noeviction,
             maxMemory: maxMemory == 0 ? nil : Int(clamping: maxMemory),
             maxValueSize: Int(maxValueSize), replicas: Int(replicas))
         report = MemberReport(

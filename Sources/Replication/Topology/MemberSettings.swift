@@ -39,10 +39,10 @@ package struct SettingsComparison {
     /// Whether each member still follows its own flags, because the cluster has no settings yet.
     private var followsFlags: Bool { topology.settings.values.isEmpty }
 
-    /// Whether this node knows first-hand of a member that must keep all its data.
+    /// Whether this node knows first-hand of a member that has `noeviction` or another policy.
     var knowsNonEvictingMember: Bool {
         own.eviction == .noeviction
-            || followsFlags && others.contains { $0.report.settings.eviction == .noeviction }
+            || followsFlags && others.contains { $0.report.settings.eviction != own.eviction }
     }
 
     /// Whether this node may evict; nil until enough members have reported. An eviction removes a
@@ -115,7 +115,8 @@ package struct SettingsComparison {
     }
 
     private var memoryProblem: String? {
-        guard own.eviction == .s3fifo, topology.maxOwnersPerPartition > 1, let limit = own.maxMemory
+        guard own.eviction != .noeviction, topology.maxOwnersPerPartition > 1,
+            let limit = own.maxMemory
         else { return nil }
         let larger = membersWithMoreRoom
         guard !larger.isEmpty, !isMajority(others.count + 1 - larger.count) else { return nil }

@@ -153,7 +153,7 @@ extension NodeHealth {
         keys = replica.ownedKeys(context)
         memory = replica.store.usedBytes
         memoryLimit = replica.store.maxUsedBytes
-        evicts = context.limits.eviction != .noeviction
+        evicts = context.limits.eviction == .s3fifo
         evictableBytes = replica.store.evictableBytes
         let statistics = replica.store.statistics
         evictions = Int(clamping: statistics.evictions.unread)

@@ -156,7 +156,9 @@ extension LocalReplica {
         guard let capacity = store.maxUsedBytes else { return .max }
         // Eviction is suspended while the members' settings differ.
         let evicts = context.limits.eviction == .s3fifo && store.evictionMode == .evicting
-        let makesRoom = evicts || isPersistent && !store.isFull
+        let keepsInMemory =
+            context.limits.eviction == .volatileS3fifo && store.evictionMode != .spilling
+        let makesRoom = evicts || isPersistent && !keepsInMemory && !store.isFull
         return makesRoom ? capacity : max(0, capacity - store.usedBytes)
     }
 }

@@ -89,6 +89,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var hasDirectClients = false
     /// A small memory limit in bytes, without eviction, that the Redis clients keep reaching.
     package private(set) var fullMemory: Int?
+    /// Whether `fullMemory` has `volatile-s3fifo`. Only ballast expires, so no loss is allowed.
+    package private(set) var evictsBallast = false
     /// Whether some syncs fail. Only runs that sync every write have this fault.
     package private(set) var hasFailedSyncs = false
     /// Whether the run ends with power failures of all nodes that lose acknowledged writes.
@@ -188,6 +190,7 @@ package struct SimulationPlan: Sendable {
         addUnsyncedLoss(seed: seed)
         addDatabaseFlushes(seed: seed)
         addClockRewinds(seed: seed)
+        if revision >= 12 { addVolatileEviction(seed: seed) }
         hasEncodedValues = revision >= 10 && seed % 5 == 2 && memoryLimit == nil
         hasRandomSlices = revision >= 11
         if revision >= 11 { addStalledClients(seed: seed) }
@@ -209,6 +212,12 @@ package struct SimulationPlan: Sendable {
             return
         }
         clientMemory = random.pick([512 << 10, 1 << 20])
+    }
+
+    private mutating func addVolatileEviction(seed: UInt64) {
+        var random = SeededGenerator(seed: seed ^ 35 << 56)
+        guard fullMemory != nil, random.oneIn(2) else { return }
+        (evictsBallast, changesExpiries) = (true, false)
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -405,6 +414,7 @@ package struct SimulationPlan: Sendable {
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         if let fullMemory { configuration.limits.maxMemory = fullMemory }
+        if evictsBallast { configuration.limits.eviction = .volatileS3fifo }
         if let journalMemory { configuration.limits.maxJournalMemory = journalMemory }
         if let clientMemory {
             configuration.limits.maxClientMemory = clientMemory

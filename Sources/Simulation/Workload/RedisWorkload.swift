@@ -45,6 +45,7 @@ struct RedisWorkload {
     let allowsEviction: Bool
     var fillsMemory: Bool
     private let ballastRows: Range<Int>
+    private let evictsBallast: Bool
     private let changesExpiries: Bool
     var registers = registerKeys.map { _ in LinearizabilityChecker() }
     var collections: [RedisCollection]
@@ -59,6 +60,7 @@ struct RedisWorkload {
         (allowsEviction, fillsMemory) = (evicts, plan.fullMemory != nil)
         // With more members, each holds a smaller part of the ballast.
         ballastRows = 0..<(plan.topologyScript == nil ? 8 : 32)
+        evictsBallast = plan.evictsBallast
         (changesExpiries, usesDatabases) = (plan.changesExpiries, plan.flushesDatabases)
         collections = RedisCollection.Kind.allCases.shuffled(using: &random).prefix(3).map {
             RedisCollection($0, keyCount: random.oneIn(3) ? 1 : 2, allowsEviction: evicts)
@@ -209,9 +211,10 @@ extension RedisWorkload {
             let key = Self.ballastKey(row, Int.random(in: Self.ballastExponents, using: &random))
             return [RedisOperation(["DEL", key])]
         }
+        let expiry: [String] = evictsBallast && row % 2 == 0 ? ["EX", "100000000"] : []
         return Self.ballastExponents.reversed().map { exponent in
             let value = String(repeating: ".", count: 1 << exponent)
-            return RedisOperation(["SET", Self.ballastKey(row, exponent), value])
+            return RedisOperation(["SET", Self.ballastKey(row, exponent), value] + expiry)
         }
     }
 

@@ -114,7 +114,8 @@ struct KeyValueWorkload {
         -> HistoryChecker.Operation
     {
         let key = operation.key
-        guard plan.evictingMemory == nil, (key.bytes.last ?? 0) % 2 == 0 else { return operation }
+        let isRegister = plan.evictsBallast || (key.bytes.last ?? 0) % 2 == 0
+        guard plan.evictingMemory == nil, isRegister else { return operation }
         let kind: HistoryChecker.Kind =
             switch operation.kind {
             case .set(let value, _) where written % 3 == 0: .exchange(value)

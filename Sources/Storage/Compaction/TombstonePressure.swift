@@ -22,6 +22,10 @@ extension RecordStore {
         // Being nearly full is critical only if the store cannot free memory by evicting values or
         // spilling them to disk.
         if !configuration.evictsOrSpills, used > limit / 16 * 11 { return .critical }
+        // This kind of eviction leaves tombstones, which displace further values.
+        if configuration.evictsOnlyExpiring, used > limit / 8 * 5 {
+            return isFull || bytes > limit / 16 ? .critical : .high
+        }
         guard bytes > max(limit / 32, used / 8) else { return .none }
         return bytes > limit / 16 ? .critical : .high
     }

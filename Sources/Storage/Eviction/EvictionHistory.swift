@@ -20,6 +20,8 @@ struct EvictionHistory {
     private(set) var count = 0
     /// Whether nothing has ever been evicted. Writes and reads check this first to skip the lookup.
     private(set) var isEmpty = true
+    /// The highest timestamp that was ever recorded.
+    private(set) var latest = HybridTimestamp(rawValue: 0)
 
     static let ways = 8
     static let entryBytes = 16
@@ -69,7 +71,7 @@ struct EvictionHistory {
 
     /// Records that versions of a key up to this timestamp were evicted.
     mutating func insert(_ id: UInt64, _ partition: Partition, _ clock: HybridTimestamp) {
-        isEmpty = false
+        (isEmpty, latest) = (false, max(latest, clock))
         allocate()
         guard let bucket = bucket(of: id, partition) else {
             return raiseFloor(partition, to: clock)
@@ -118,7 +120,7 @@ struct EvictionHistory {
 
     mutating func raiseFloor(_ partition: Partition, to clock: HybridTimestamp) {
         let number = Int(partition.number)
-        if clock.rawValue > 0 { isEmpty = false }
+        if clock.rawValue > 0 { (isEmpty, latest) = (false, max(latest, clock)) }
         floors[number] = max(floors[number], clock)
     }
 

@@ -41,6 +41,7 @@ struct EvictionScanState {
     /// `takeEvictionNotices`.
     var pendingNotices: [UInt8] = []
     var notifiesOwners = false
+    var nominations = EvictionNominations()
 
     /// The bytes that eviction scans per byte written. The ratio allows for scanned records that
     /// must be skipped because another owner decides on their eviction.
@@ -52,13 +53,15 @@ struct EvictionScanState {
 
     init(_ configuration: StoreConfiguration) {
         mode = configuration.spills ? .spilling : .evicting
+        // Nothing can be deleted while the log is being loaded.
+        if configuration.evictsOnlyExpiring { mode = .paused }
         let entries = configuration.evictionHistorySize.map { $0 * Partition.count }
         history = EvictionHistory(
             capacity: entries ?? (configuration.memoryLimit ?? 1 << 29) / 512,
-            preallocate: configuration.evicts)
+            preallocate: configuration.evicts && !configuration.evictsOnlyExpiring)
     }
 
-    var canQueueNotice: Bool { pendingNotices.count < Self.maxNoticeBytes }
+    var canQueueDecision: Bool { pendingNotices.count < Self.maxNoticeBytes && !nominations.isFull }
 
     mutating func queueNotice(_ key: UnsafeRawBufferPointer, _ version: Version) {
         guard notifiesOwners else { return }

@@ -6,6 +6,8 @@ package import GrepvineDistCore
 extension RecordStore {
     /// Whether any value has been evicted, by this node or by another owner that notified it.
     package var hasEvicted: Bool { !evictor.history.isEmpty }
+    /// The highest timestamp that the eviction history has covered.
+    package var evictedUpTo: HybridTimestamp { evictor.history.latest }
 
     /// Makes all partitions reject writes with timestamps up to `clock` for keys that have no
     /// value. Used when a previous boot evicted values and their keys are unknown.
@@ -39,14 +41,15 @@ extension RecordStore {
     }
 
     private func isAbove(_ threshold: Int, with size: Int) -> Bool {
-        liveBytes + indexBytes + size > threshold
+        liveBytes + indexBytes + size - evictor.nominations.bytes > threshold
     }
 
     @discardableResult
     mutating func evict(_ budget: Int, for size: Int) -> Int {
         guard evictor.mode != .paused else { return 0 }
         var scanned = 0
-        while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
+        while scanned < budget, isAbove(evictionThresholds.soft, with: size),
+            evictor.canQueueDecision
         {
             if scanned == 0, totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
             guard evictionVictim != 0 || chooseVictim() else { break }
@@ -72,12 +75,18 @@ extension RecordStore {
 
     private mutating func chooseVictim() -> Bool {
         let isSpilling = evictor.mode == .spilling
-        guard let victim = segments.nextToEvict(isSpilling: isSpilling) else { return false }
+        let isNominating = configuration.evictsOnlyExpiring && !isSpilling
+        guard !isNominating || totals.expiring > totals.expiringInternalValues,
+            let victim = segments.nextToEvict(
+                isSpilling: isSpilling, skipping: evictor.nominations.skippedSegments)
+        else { return false }
         (evictor.victim, evictor.position) = (victim, 0)
         // Stop compacting a segment that is about to be spilled to disk: the index will point at
         // in-memory stubs instead of its records.
         if isSpilling, victim == compactor.victim { compactor.victim = 0 }
         evictor.serial = segments.states[victim].serial
+        // The scan undoes this when it finds a candidate.
+        if isNominating { evictor.nominations.skippedSegments[victim] = evictor.serial }
         return true
     }
 
@@ -100,6 +109,9 @@ extension RecordStore {
     private mutating func evictIfEligible(_ from: RecordAddress, _ hash: KeyHash, _ force: Bool) {
         guard let slot = index.slot(at: from, hash) else { return }
         let record = segments.bases.record(from)
+        guard !configuration.evictsOnlyExpiring else {
+            return nominate(record, slot, isDecider: force || evictor.isDecider[hash.tableNumber])
+        }
         if record.contentType.isChunk, !record.isTombstone {
             // A root that is rewritten all the time is never scanned. If a whole pass has not made
             // room, such a collection is what fills the memory.
@@ -243,14 +255,18 @@ extension SegmentTable {
     /// Returns the next segment to scan for eviction: the oldest sealed one of the `new` queue if
     /// that queue holds over 10% of the live bytes, otherwise of `main`. Falls back to the other
     /// queue; nil if there is no candidate.
-    fileprivate func nextToEvict(isSpilling: Bool) -> Int? {
-        var newBytes = 0
+    fileprivate func nextToEvict(isSpilling: Bool, skipping skipped: [Int: UInt64]) -> Int? {
+        var (newBytes, skippedBytes) = (0, 0)
         var oldest: (new: Int?, main: Int?)
         for number in states.indices
         where states[number].holdsFullRecords && !states[number].isCold
             && !(isSpilling && states[number].queue == .unspillable)
         {
             let state = states[number]
+            guard skipped[number] != state.serial else {
+                skippedBytes += state.tail - state.deadBytes
+                continue
+            }
             if state.queue == .new || state.queue == .compressed {
                 newBytes += state.tail - state.deadBytes
             }
@@ -261,7 +277,7 @@ extension SegmentTable {
                 oldest.new = number
             }
         }
-        let hasTooManyNew = newBytes * 10 > usedBytes - deadBytes
+        let hasTooManyNew = newBytes * 10 > usedBytes - deadBytes - skippedBytes
         return hasTooManyNew ? oldest.new ?? oldest.main : oldest.main ?? oldest.new
     }
 

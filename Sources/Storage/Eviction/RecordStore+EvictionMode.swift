@@ -15,10 +15,14 @@ extension RecordStore {
 
     /// Switches eviction on or off. A persistent store that does not evict spills values to disk.
     /// Eviction begins only with a call of `setEvictionMode`.
-    package mutating func setEvictionPolicy(evicts: Bool) {
-        guard configuration.memoryLimit != nil, evicts != configuration.evicts else { return }
+    package mutating func setEvictionPolicy(evicts: Bool, onlyExpiring: Bool = false) {
+        guard configuration.memoryLimit != nil,
+            evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
+        else { return }
+        configuration.evictsOnlyExpiring = onlyExpiring
+        evictor.nominations = EvictionNominations()
         (configuration.evicts, configuration.spills) = (evicts, !evicts && segmentLog != nil)
-        if evicts { evictor.history.allocate() }
+        if evicts, !onlyExpiring { evictor.history.allocate() }
         // A partly spilled segment must be finished, which `setEvictionMode` does.
         guard evictor.mode != .spilling else { return }
         (evictor.mode, evictor.victim) = (configuration.spills ? .spilling : .paused, 0)
@@ -34,7 +38,8 @@ extension RecordStore {
             guard spillGroup(force: false) != nil else { return }
         }
         (evictor.mode, evictor.victim) = (mode, 0)
-        guard mode == .evicting, hasColdValues else { return }
+        evictor.nominations = EvictionNominations()
+        guard mode == .evicting, hasColdValues, !configuration.evictsOnlyExpiring else { return }
         for partition in Partition.all { evictSpilledValues(in: partition) }
     }
 

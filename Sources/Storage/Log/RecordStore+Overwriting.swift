@@ -22,6 +22,9 @@ extension RecordStore {
         RecordWriter.write(source, at: segments.bases.pointer(address))
         // Mark the record as accessed, so that eviction treats it as recently written.
         if configuration.evictsOrSpills { slot.pointee |= KeyIndex.accessedBit }
+        if configuration.evictsOnlyExpiring, source.storedExpiry != 0 {
+            evictor.nominations.skippedSegments[address.segment] = nil
+        }
     }
 }
 

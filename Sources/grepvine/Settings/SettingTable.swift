@@ -194,7 +194,8 @@ extension Setting {
             .limits, for: nodes,
             "Eviction policy at --max-memory, for the whole cluster. noeviction: with --data, "
                 + "values are kept on disk only; without it, writes are rejected. s3fifo: keys "
-                + "that have expired or were not read recently are evicted, oldest first."),
+                + "that have expired or were not read recently are evicted, oldest first. "
+                + "volatile-s3fifo: only keys that have an expiry are evicted."),
         Setting(
             key: "max.valueSize", .bytes(1...Record.maxValueSize), to: \.node.limits.maxValueSize,
             .limits,

@@ -51,7 +51,7 @@ struct ClusterSettingChangeTests {
         "a bad name or value is refused with what was expected",
         arguments: [
             ("max-memory", "1g", "the cluster settings are replicas, weight.NODE, eviction"),
-            ("eviction", "lru", "expected noeviction or s3fifo"),
+            ("eviction", "lru", "expected noeviction, s3fifo or volatile-s3fifo"),
             ("max-value-size", "17m", "a size from 1 to 16m"),
             ("auto-remove-after", "5", "never, or a duration from 1s to 30d"),
             ("rebalance-concurrency", "0", "an integer from 1 to 256"),
@@ -87,6 +87,7 @@ struct ClusterSettingChangeTests {
         arguments: [
             ("eviction", ["s3fifo", "noeviction", "s3fifo"], "noeviction"),
             ("eviction", ["s3fifo", "s3fifo"], "s3fifo"),
+            ("eviction", ["s3fifo", "volatile-s3fifo"], "volatile-s3fifo"),
             ("read-consistency", ["one", "all", "quorum"], "all"),
             ("write-consistency", ["one", "local_quorum"], "local_quorum"),
             ("max-value-size", ["16m", "100", "1m"], "1m"), ("auto-join", ["on", "off"], "off"),

@@ -32,7 +32,7 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
     /// The partitions in which the node has lost data that it has not recovered yet.
     package var recovering = PartitionSet()
     /// The size in bytes of the node's records and key index, and the most that it can hold. The
-    /// capacity is nil if there is no limit, or if the node evicts.
+    /// capacity is nil if there is no limit, or if the node may evict any key.
     package var dataBytes = 0
     package var capacityBytes: Int?
     /// The bytes that the node has received for the current plan, or for the last one.
@@ -102,15 +102,16 @@ extension RebalanceReport {
         dataBytes = replica.store.dataBytes
         savedBytes = max(0, replica.store.savedBytes)
         // Full memory makes writes compress, but a full disk does not.
-        let onDisk = replica.isPersistent ? replica.store.maxUsedBytes ?? Self.unlimited : 0
+        let spills = replica.isPersistent && context.limits.eviction == .noeviction
+        let onDisk = spills ? replica.store.maxUsedBytes ?? Self.unlimited : 0
         switch context.limits.valueCompression {
         case .off: break
         case .auto: maxUncompressedBytes = onDisk
         case .always: maxUncompressedBytes = min(onDisk, Self.transientBytes)
         }
-        if context.limits.eviction == .noeviction {
+        if context.limits.eviction != .s3fifo {
             capacityBytes =
-                replica.isPersistent
+                spills
                 ? context.metrics.disk.map { [dataBytes] in dataBytes + $0.free }
                 : replica.store.maxUsedBytes
         }
