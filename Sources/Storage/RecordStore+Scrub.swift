@@ -42,7 +42,7 @@ extension RecordStore {
 
     private mutating func dropCorrupt(in partition: Partition, _ outcome: inout ScrubOutcome) {
         var corrupt: [(address: RecordAddress, hash: KeyHash)] = []
-        let damaged = dictionaries.all.filter { !$0.isIntact }.map(\.id)
+        let damaged = dictionaries.repair()
         index.forEachSlot(in: partition) { slot in
             let address = RecordAddress(slot: slot.pointee)
             let bytes = segments.writtenBytes(at: address)

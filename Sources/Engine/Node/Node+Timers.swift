@@ -55,7 +55,7 @@ extension Node {
     private mutating func tick() {
         nextMaintenance = context.now.instant + .milliseconds(100)
         replica.beginMaintenance(context)
-        replica.compress(&context)
+        replica.compress(after: nil, &context)
         replica.persistProgress(&context)
         reporter.tick(&context, replica)
         indexer.tick(&context, &replica)

@@ -11,11 +11,10 @@ package struct SegmentIndexer {
 }
 
 extension SegmentIndexer {
-    /// Finds segments that have been unchanged for long enough and starts indexing the next one.
-    /// Called periodically.
+    /// Starts indexing the next segment that has been unchanged for long enough. Called
+    /// periodically.
     package mutating func tick(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         guard context.configuration.indexesForGrep else { return }
-        replica.findIndexableSegments()
         indexNext(&context, replica)
     }
 

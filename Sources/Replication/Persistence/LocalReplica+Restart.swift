@@ -59,3 +59,14 @@ extension NodeContext {
         return HybridTimestamp(present + VersionClock.tolerance)
     }
 }
+
+extension LocalReplica {
+    /// Starts the version history after a restart. A previous boot may have held any version up to
+    /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
+    /// history cannot start until the cluster time is known.
+    mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
+        if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
+        setLacksHistory(!context.time.isKnown)
+        startHistory(after: context.latestClockOfPreviousBoot)
+    }
+}

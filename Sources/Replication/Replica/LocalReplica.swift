@@ -308,27 +308,18 @@ extension LocalReplica {
         maintenance.runSlice(&store, context)
     }
 
-    package mutating func compress(
-        after result: CompressionJob.Result? = nil, _ context: inout NodeContext
-    ) {
-        maintenance.compress(after: result, &store, &context)
+    package mutating func compress(after job: CompressionJob.Result?, _ context: inout NodeContext)
+    {
+        maintenance.compress(after: job, &store, &context)
     }
 
-    /// Compresses values before a request is refused for its size. Returns whether that freed any
-    /// memory.
-    @discardableResult
-    package mutating func compress(toFit size: Int) -> Bool {
-        let used = store.usedBytes
-        if size > 0, size <= store.maxUsedBytes ?? 0 { store.compress(toFit: size) }
-        return store.usedBytes < used
-    }
+    package mutating func compress(toFit size: Int) { store.compress(toFit: size) }
 
     package mutating func compactForLogSpace(minDeadBytes: Int) {
         store.compactForLogSpace(minDeadBytes: minDeadBytes)
     }
 
     mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
-
     mutating func takeNominations() -> [(key: Key, version: Version)] { store.takeNominations() }
 
     mutating func endNomination(of key: Key, wasDeleted: Bool) {
@@ -354,8 +345,6 @@ extension LocalReplica {
         store.resetEvictionHistory(of: partition)
     }
 
-    package mutating func findIndexableSegments() { store.tickIndexing() }
-
     package mutating func attach(_ index: SerializedSearchIndex, to job: SegmentIndexingJob) -> Bool
     {
         store.attach(index, to: job)
@@ -367,7 +356,6 @@ extension LocalReplica {
     }
 
     mutating func takeChangedCollections() -> [Key] { store.takeChangedCollections() }
-
     mutating func evictCollection(_ key: Key) { store.evictCollection(key) }
 
     package mutating func takeUpcomingPage() -> HugePageToPrefault? { store.takeUpcomingPage() }
@@ -427,14 +415,7 @@ extension LocalReplica {
         persistence.checkpointWasWritten(metadataSequence, &context)
     }
 
-    /// Starts the version history after a restart. A previous boot may have held any version up to
-    /// its highest timestamp. If that timestamp was lost, it may be as late as the present, so the
-    /// history cannot start until the cluster time is known.
-    mutating func startHistoryAfterRestart(_ context: borrowing NodeContext) {
-        if hasIntactLog(context) { return startHistory(after: persistence.restoredClock) }
-        persistence.lacksHistory = !context.time.isKnown
-        startHistory(after: context.latestClockOfPreviousBoot)
-    }
+    mutating func setLacksHistory(_ lacksHistory: Bool) { persistence.lacksHistory = lacksHistory }
 
     /// Starts two histories that other nodes may query: the versions that were overwritten here,
     /// and the replies to forwarded atomic commands. Both are incomplete for timestamps up to

@@ -30,6 +30,7 @@ package struct StoreMaintenance {
         expirySlice = expiryBudget / 40
         evictionBudget = 4 << 20
         runSlice(&store, context)
+        if context.configuration.indexesForGrep { store.tickIndexing() }
     }
 
     mutating func runSlice(_ store: inout RecordStore, _ context: borrowing NodeContext) {

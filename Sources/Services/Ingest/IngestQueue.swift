@@ -94,7 +94,9 @@ package struct IngestQueue {
         guard room < Self.maxHeldSize else { return false }
         let need = (size + count * Self.documentOverhead) / 4 * 5
         guard need > room else { return true }
-        if replica.compress(toFit: (need + others) * replicas / topology.members.count) {
+        let used = replica.store.usedBytes
+        replica.compress(toFit: (need + others) * replicas / topology.members.count)
+        if replica.store.usedBytes < used {
             return try mustHold(
                 size: size, count: count, reserved: reserved, isStream: isStream, context, &replica)
         }

@@ -35,31 +35,37 @@ package struct CompressionJob: Sendable {
         case .probe(let range, let candidates, let newSize):
             let size = newSize > 0 ? ValueSample.trainingBytes : ValueSample.testBytes
             var sample = ValueSample(size: size, of: range.count)
-            result.end = read(range, into: &sample)
+            let (end, hasRetired) = read(range, into: &sample)
+            result.end = end
             result.valueBytes = sample.valueBytes
             result.dictionary = sample.chooseDictionary(among: candidates, newSize: newSize)
+            // A retired dictionary is freed even if its last values grow.
+            if hasRetired, result.dictionary == nil { result.dictionary = .empty }
         case .batch(let offsets, let dictionary):
             if !offsets.isEmpty { compress(offsets, with: dictionary, into: &result) }
         }
         return result
     }
 
-    /// Samples records until their originals exceed the size of the range, and returns their end.
-    private func read(_ range: Range<Int>, into sample: inout ValueSample) -> Int {
+    /// Samples records until their originals exceed the size of the range.
+    private func read(_ range: Range<Int>, into sample: inout ValueSample) -> (
+        end: Int, hasRetired: Bool
+    ) {
         let decompressor = RecordDecompressor()
-        var (offset, end) = (range.lowerBound, range.upperBound)
+        var (offset, end, hasRetired) = (range.lowerBound, range.upperBound, false)
         while offset < end {
             segment.prefetch(at: offset + 2 << 10, lines: 2)
             let record = segment.record(at: offset)
             if record.needsCompression(retired: retired), !segment.isDead(at: offset),
                 let original = decompressor.original(of: record, segment.dictionaries)
             {
+                hasRetired = hasRetired || record.isCompressed
                 sample.add(original.value)
                 end -= max(0, original.size - record.size)
             }
             offset += record.size
         }
-        return offset
+        return (offset, hasRetired)
     }
 
     private func compress(

@@ -36,6 +36,8 @@ struct CompressionState {
     /// The store's next serial number when a write last found nothing to compress. Writes look
     /// again after the next new segment or tick.
     var exhaustedAt: UInt64 = 0
+    /// Whether a segment could not be allocated since the last tick.
+    var isPaused = false
     var inlineBytes: UInt64 = 0
     var ticks = 0
 

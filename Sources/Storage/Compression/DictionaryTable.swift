@@ -18,6 +18,8 @@ struct DictionaryTable {
     private struct Usage {
         /// The serial number of the dictionary's file in the log.
         let file: UInt64?
+        /// A second copy, so that one flipped bit does not destroy all of the values.
+        let spare: [UInt8]
         var values = 0
         var peakValues = 0
     }
@@ -39,9 +41,9 @@ struct DictionaryTable {
 
     mutating func insert(_ dictionary: ValueDictionary, file: UInt64?) {
         all.append(dictionary)
-        usage.append(Usage(file: file))
+        usage.append(Usage(file: file, spare: Array(dictionary.content.bytes)))
         statistics.dictionaries += 1
-        statistics.dictionaryBytes += dictionary.content.footprint
+        statistics.dictionaryBytes += dictionary.footprint
     }
 
     /// Counts a compressed record that enters (1) or leaves (-1) the key index.
@@ -53,6 +55,17 @@ struct DictionaryTable {
         guard let index = all.firstIndex(where: { $0.id == record.dictionaryID }) else { return }
         usage[index].values += change
         usage[index].peakValues = max(usage[index].peakValues, usage[index].values)
+    }
+
+    /// Replaces damaged dictionaries with their spare copies, and returns the ids of those for
+    /// which that failed.
+    mutating func repair() -> [UInt32] {
+        var lost: [UInt32] = []
+        for index in all.indices where !all[index].isIntact {
+            let spare = ValueDictionary(usage[index].spare.withUnsafeBytes { BlockDictionary($0) })
+            if spare.id == all[index].id { all[index] = spare } else { lost.append(all[index].id) }
+        }
+        return lost
     }
 
     /// Retires the dictionaries that have lost seven eighths of their values.
@@ -75,7 +88,7 @@ struct DictionaryTable {
             let dictionary = all.remove(at: index)
             retired.removeAll { $0 == dictionary.id }
             statistics.dictionaries -= 1
-            statistics.dictionaryBytes -= dictionary.content.footprint
+            statistics.dictionaryBytes -= dictionary.footprint
             if let file = usage.remove(at: index).file { files.append(file) }
         }
         return files

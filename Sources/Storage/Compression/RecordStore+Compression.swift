@@ -25,6 +25,7 @@ extension RecordStore {
     /// Frees and retires dictionaries, and finds new work. Call about ten times per second.
     package mutating func tickCompression() {
         decompressor.trim()
+        compressor.isPaused = false
         let current = compressionVictim == 0 ? nil : compressor.dictionaryID
         for file in dictionaries.removeUnused(except: current) { segments.discard(file) }
         if dictionaries.all[id: compressor.dictionaryID] == nil { compressor.forgetDictionary() }
@@ -37,6 +38,7 @@ extension RecordStore {
         }
         guard compressor.ticks % 8 == 0 else { return }
         let hasRetired = dictionaries.retireObsolete()
+        _ = dictionaries.repair()
         if hasRetired { compressor.forgetDictionary() }
         let minBytes = configuration.minCompressionBytes
         for number in segments.states.indices where !segments.states[number].isFree {
@@ -60,7 +62,7 @@ extension RecordStore {
     /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
     @inline(__always)
     package mutating func compress(toFit size: Int) {
-        if usedBytes + size > inlineThreshold, compressor.exhaustedAt != segments.nextSerial,
+        if size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
             configuration.compression != .off
         {
             compressInline(toFit: size)
@@ -69,6 +71,7 @@ extension RecordStore {
 
     @inline(never)
     private mutating func compressInline(toFit size: Int) {
+        guard size <= capacity else { return }
         var budget = CompressionState.inlineAllowance + size * CompressionState.inlineRatio
         let batch = min(CompressionState.inlineBatchBytes, segments.maxSegmentSize)
         while budget > 0, usedBytes + size > inlineThreshold {
@@ -84,7 +87,7 @@ extension RecordStore {
 
     private mutating func nextJob(of bytes: Int, mayBegin: Bool, isUrgent: Bool) -> CompressionJob?
     {
-        let hasSpace = segmentLog?.isOutOfSpace != true
+        let hasSpace = segmentLog?.isOutOfSpace != true && !compressor.isPaused
         if !hasSpace || !segments.states[compressionVictim].awaitsCompression {
             if hasSpace, compressor.probedEnd > 0 { segments.sealIfMostlyDead(compressionVictim) }
             let next = mayBegin && hasSpace ? nextToCompress(isUrgent: isUrgent) : 0
@@ -131,7 +134,7 @@ extension RecordStore {
         let size = min(BlockDictionary.maxSize, capacity / 128)
         let hasRoom =
             dictionaries.all.count < DictionaryTable.maxCount
-            && dictionaries.statistics.dictionaryBytes + size <= capacity / 24
+            && dictionaries.statistics.dictionaryBytes <= capacity / 20
         return (.probe(range, candidates: [.empty] + active, newSize: hasRoom ? size : 0), cost)
     }
 
@@ -183,6 +186,7 @@ extension RecordStore {
         case .batch(_, let dictionary):
             let deadBytes = segments.deadBytes
             if dictionaries.all[id: dictionary.id]?.content !== dictionary.content
+                || !dictionary.isIntact
                 || !install(result)
             {
                 segments.updateCompression(number) { $0.hasSkipped = true }
@@ -215,7 +219,10 @@ extension RecordStore {
                 position += copy.size
                 let (from, hash) = (RecordAddress(segment: number, offset: offset), hash(of: copy))
                 guard let slot = index.slot(at: from, hash) else { continue }
-                guard let to = segments.append(copy.size, to: queue) else { return false }
+                guard let to = segments.append(copy.size, to: queue) else {
+                    compressor.isPaused = true
+                    return false
+                }
                 segments.bases.pointer(to).copyMemory(from: copy.start, byteCount: copy.size)
                 let stored = segments.bases.record(from)
                 partitions[hash.tableNumber].resize(from: stored.size, to: copy.size)

@@ -16,6 +16,9 @@ package struct ValueDictionary: Sendable {
         id = grepvine_crc32c(0, content.bytes.baseAddress, content.bytes.count) & 0xff_ffff
     }
 
+    /// The memory in a `DictionaryTable`, which keeps a spare copy.
+    var footprint: Int { content.footprint + content.bytes.count }
+
     var isIntact: Bool { ValueDictionary(content).id == id }
 }
 

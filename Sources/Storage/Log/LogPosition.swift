@@ -30,10 +30,9 @@ package struct LogPosition: Hashable, Sendable {
 extension LogPosition {
     package init?(from reader: inout ByteReader) {
         guard let nextSerial = reader.readUInt64(), let head = Extent(from: &reader),
-            let main = Extent(from: &reader), let unspillable = Extent(from: &reader)
+            let main = Extent(from: &reader), let unspillable = Extent(from: &reader),
+            let compressed = Extent(from: &reader)
         else { return nil }
-        // A log from a build without compression lacks the last extent.
-        let compressed = Extent(from: &reader) ?? Extent()
         self.init(
             nextSerial: nextSerial, head: head, main: main, unspillable: unspillable,
             compressed: compressed)

@@ -78,7 +78,10 @@ package struct PersistedSegment: Sendable {
                 case nil: break
                 case .batch(let size): batches.append(offset..<offset + record.size + size)
                 case .padding: holes.append(offset..<offset + record.size)
-                case .dictionary(let copy): dictionary = copy
+                // After damage, bytes within a user's value can pass for a record.
+                case .dictionary(let copy) where offset == 0 || count == 0 && offset == record.size:
+                    dictionary = copy
+                case .dictionary: break
                 case let marker?: markers.append((offset, marker))
                 }
                 offset += record.size
@@ -96,6 +99,7 @@ package struct PersistedSegment: Sendable {
                 { offset += 8 }
             }
         }
+        if count > (corrupt.isEmpty ? 2 : 1) { dictionary = nil }
         holes += corrupt
         incompleteBatches = batches.filter { [tail, holes] batch in
             batch.upperBound > tail || holes.contains { $0.overlaps(batch) }

@@ -29,7 +29,7 @@ extension MsgpackWriter {
 extension MsgpackReader {
     package mutating func readNodeCondition() throws(MsgpackError) -> NodeHealth {
         let count = try readArrayCount(upTo: 14)
-        guard count == 7 || count >= 11 else { throw .invalid("an array of 7 or over 10 elements") }
+        guard count == 7 || count == 14 else { throw .invalid("an array of 7 or 14 elements") }
         var condition = NodeHealth()
         if try !readNilIfPresent() { condition.problem = try readString() }
         condition.keys = try readCount()
@@ -45,13 +45,12 @@ extension MsgpackReader {
         activity.writes = try readCount()
         activity.greps = try readCount()
         condition.activity = activity
-        guard count >= 12 else { return condition }
         condition.memoryUses = try readList { (reader) throws(MsgpackError) in
             try reader.enterArray(2)
             return MemoryUse(try reader.readString(), try reader.readCount())
         }
-        if count >= 13 { condition.storedBytes = try readCount() }
-        if count >= 14 { condition.originalBytes = try readCount() }
+        condition.storedBytes = try readCount()
+        condition.originalBytes = try readCount()
         return condition
     }
 }
