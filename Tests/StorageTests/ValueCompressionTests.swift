@@ -1,3 +1,4 @@
+import GrepvineCompression
 import GrepvineDistCore
 import Testing
 
@@ -156,6 +157,21 @@ struct ValueCompressionTests {
         let outcome = test.store.scrub(Record.documentPartition)
         #expect(outcome.corrupt == 1)
         test.expectContents(Array(records[1...]))
+    }
+
+    @Test("a dictionary that is damaged in memory is restored, and no value is lost")
+    func damagedInMemory() throws {
+        let test = TestStore.compressing()
+        let records = Record.documents(0..<1000)
+        test.write(records)
+        test.compressAll()
+        let dictionaries = test.store.dictionaries.all
+        let bytes = try #require(dictionaries.first).content.bytes
+        UnsafeMutableRawBufferPointer(mutating: bytes).initializeMemory(
+            as: UInt8.self, repeating: 0)
+        let outcome = test.store.scrub(Record.documentPartition)
+        #expect(outcome.corrupt == 0)
+        test.expectContents(records)
     }
 
     @Test("a compressed record is valid in a segment, but not in a message")

@@ -129,6 +129,7 @@ extension SettingConvertible where Self: RawRepresentable<String> {
 }
 
 extension Eviction: SettingConvertible {}
+extension NodeValueCompression: SettingConvertible {}
 extension FsyncPolicy: SettingConvertible {}
 extension NodeConfiguration.Compression: SettingConvertible {}
 extension NodeConfiguration.RESPMode: SettingConvertible {}
