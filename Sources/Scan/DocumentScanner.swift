@@ -67,7 +67,9 @@ struct DocumentScanner {
         hasFilter = task.query.filter.jsonPath != nil
         (decodesValues, target) = (task.query.decodesValues, task.query.target)
         ignoresValues =
-            task.query.target == .keys || !task.query.decodesValues && task.query.binary == .text
+            task.query.target == .keys
+            || task.query.selectsEveryDocument && !task.query.decodesValues
+                && task.query.binary == .text
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
         ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
         elementPrefilter = matcher.elementPrefilter
