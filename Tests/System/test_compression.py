@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 from harness import Connection, wait_until
 
 LIMIT = 16 << 20
@@ -12,6 +14,14 @@ def document(number):
     items = [{"product": f"lamp-{(number + n) % 97}", "status": "shipped", "quantity": n % 5}
              for n in range(70)]
     return json.dumps({"order": number, "items": items}).encode()
+
+
+def write(node, documents, level):
+    writes = [("SET", *item) for item in documents.items()]
+    with Connection(node.resp) as connection:
+        connection.call("CONSISTENCY", level)
+        for start in range(0, COUNT, 20):
+            assert set(connection.pipeline(writes[start:start + 20])) == {b"OK"}
 
 
 def assert_complete(node, documents):
@@ -34,11 +44,7 @@ def test_documents_beyond_the_limit_survive_a_crash_and_a_restore(new_cluster):
         node.command += ["--value-compression", setting]
         cluster.launch(node)
     cluster.await_healthy()
-    writes = [("SET", *item) for item in documents.items()]
-    with Connection(nodes[0].resp) as connection:
-        connection.call("CONSISTENCY", "ALL")
-        for start in range(0, COUNT, 20):
-            assert set(connection.pipeline(writes[start:start + 20])) == {b"OK"}
+    write(nodes[0], documents, "ALL")
 
     def is_compressed():
         always, auto, off = (node.metrics()["compressed_values"] for node in nodes)
@@ -59,3 +65,20 @@ def test_documents_beyond_the_limit_survive_a_crash_and_a_restore(new_cluster):
     [restored] = new_cluster("--max-memory", LIMIT).start(1)
     restored.require("restore", "backup")
     assert_complete(restored, documents)
+
+
+@pytest.mark.parametrize("persistent", [False, True], ids=["recovery", "anti-entropy"])
+def test_compressed_values_repair_a_replica(new_cluster, persistent):
+    documents = {f"order/{number}": document(number) for number in range(COUNT)}
+    cluster = new_cluster(
+        "--max-memory", LIMIT, "--hints-memory", 0, "--hints-memory-per-node", 0,
+        persistent=persistent)
+    first, _, absent = cluster.start(3)
+    absent.stop()
+    write(first, documents, "QUORUM")
+    assert first.metrics()["compressed_values"] > 0.3 * COUNT
+    absent.start()
+    cluster.await_members()
+    cluster.await_sync()
+    assert absent.metrics()["data_original_bytes"] > LIMIT
+    assert_complete(absent, documents)

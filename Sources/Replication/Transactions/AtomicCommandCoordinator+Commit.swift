@@ -15,6 +15,10 @@ extension AtomicCommandCoordinator {
             return conclude(
                 id, Self.tooLarge(size, limit: RecordStore.maxBatchSize), &context, &replica)
         }
+        // A value that is no longer than a compressed one can still take more memory.
+        if replica.store.isOvercommitted, records.contains(where: { $0.kind == .value }) {
+            transactions[id]?.admission = .ordinary
+        }
         guard records.count > 1 else { return commit(id, &context, &replica) }
         guard context.isSoleOwner else { return reserveSpace(for: id, &context, &replica) }
         guard context.configuration.plantedBug != .unbatchedTransactions else {

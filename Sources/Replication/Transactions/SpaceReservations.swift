@@ -2,7 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 
-/// An amount of memory and of space in the write-ahead log, in bytes.
+/// An amount of memory and of space for appending to the log, on disk or in memory, in bytes.
 package struct ReplicaSpace: Equatable {
     package var memory = 0
     var log = 0
@@ -143,22 +143,20 @@ struct SpaceClaim {
 }
 
 extension LocalReplica {
-    /// The space that this replica has left for the writes of transactions.
-    package func freeSpace(_ context: borrowing NodeContext) -> ReplicaSpace {
-        ReplicaSpace(memory: freeMemory(context), log: store.segmentLog?.freeBytes ?? .max)
-    }
-
-    /// The number of bytes by which this replica's data may still grow. A store that evicts, or
+    /// The space that this replica has left for the writes of transactions. A store that evicts, or
     /// that can still move values to disk, makes room for as much as it can hold.
-    private func freeMemory(_ context: borrowing NodeContext) -> Int {
+    package func freeSpace(_ context: borrowing NodeContext) -> ReplicaSpace {
+        let log = store.segmentLog?.freeBytes ?? .max
         // The disk is full.
-        if store.isShortOfSpace, !store.isFull { return 0 }
-        guard let capacity = store.maxUsedBytes else { return .max }
+        if store.isShortOfSpace, !store.isFull { return ReplicaSpace(memory: 0, log: log) }
+        guard let capacity = store.maxUsedBytes else { return ReplicaSpace(memory: .max, log: log) }
         // Eviction is suspended while the members' settings differ.
         let evicts = context.limits.eviction == .s3fifo && store.evictionMode == .evicting
         let keepsInMemory =
             context.limits.eviction == .volatileS3fifo && store.evictionMode != .spilling
         let makesRoom = evicts || isPersistent && !keepsInMemory && !store.isFull
-        return makesRoom ? capacity : max(0, capacity - store.usedBytes)
+        if makesRoom { return ReplicaSpace(memory: capacity, log: log) }
+        return ReplicaSpace(
+            memory: max(0, capacity - store.usedBytes), log: min(log, store.maxTransactionBytes))
     }
 }

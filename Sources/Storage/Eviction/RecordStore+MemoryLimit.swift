@@ -32,9 +32,25 @@ extension RecordStore {
     /// writes a commit record. The reserve therefore covers twice the data of a small store. In a
     /// large store it covers an expiry time for every key.
     func reserveAdmits(_ size: Int, freeing old: Int, _ admission: WriteAdmission) -> Bool {
-        guard admission != .ordinary, let limit = configuration.memoryLimit else { return false }
-        let reserve = max(min(2 * capacity, 256 << 20), limit / 4)
+        guard admission != .ordinary, let reserve = memoryReserve else { return false }
         return usedBytes + size - old <= capacity + (admission == .repair ? reserve / 4 : reserve)
+    }
+
+    private var memoryReserve: Int? {
+        configuration.memoryLimit.map { max(min(2 * capacity, 256 << 20), $0 / 4) }
+    }
+
+    /// The bytes that transactions may write in total. Overwriting a compressed value can free
+    /// almost nothing, so their net growth is no bound. A quarter of the reserve stays unused.
+    package var maxTransactionBytes: Int {
+        guard savedBytes > 0, let reserve = memoryReserve else { return .max }
+        return max(0, capacity + reserve / 4 * 3 - usedBytes)
+    }
+
+    /// Whether a store with compressed values has used a quarter of its reserve.
+    package var isOvercommitted: Bool {
+        guard savedBytes > 0, let reserve = memoryReserve else { return false }
+        return usedBytes > capacity + reserve / 4
     }
 
     /// Returns whether a write may use the log's reserved space. Repairs stop early enough to leave

@@ -137,6 +137,24 @@ struct FullNodeRemovalTests {
         #expect(granted == isGranted)
     }
 
+    @Test("a transaction that expands compressed values is applied completely or not at all")
+    func expansion() {
+        let cluster = ThreeNodeCluster {
+            $0.limits.maxMemory = 512 << 10
+            $0.limits.valueCompression = .always
+            $0.limits.minCompressionBytes = 1
+        }
+        let keys = (0..<30).map { "key\($0)" }
+        for key in keys { _ = cluster.call([["SET", key, String(repeating: "f", count: 20_000)]]) }
+        cluster.run(for: .seconds(2))
+        func expire(_ count: Int) -> String {
+            let commands: [[String]] = keys.prefix(count).map { ["EXPIRE", $0, "1000"] }
+            return cluster.call([["MULTI"]] + commands + [["EXEC"]]).reply
+        }
+        #expect(expire(30).hasSuffix("nothing was written\r\n"))
+        #expect(expire(2).hasSuffix("*2\r\n:1\r\n:1\r\n"))
+    }
+
     @Test("a write that is rejected at the memory limit raises no keyspace event")
     func noEvent() {
         let nodes = FullNodes(count: 1, type: "list", elements: 1)
