@@ -49,11 +49,12 @@ def fill(cluster, documents):
 
 
 def load(cluster, documents, idle_seconds):
-    """Stores all documents, and returns the resident bytes once the server is idle."""
+    """Stores all documents, and returns the growth of resident memory once the server is idle."""
+    empty = cluster.members[0].resident_bytes()
     if fill(cluster, documents) < len(documents):
         raise Failure("the documents do not fit")
     comparison.await_idle(cluster, idle_seconds, share=0.03)
-    return cluster.members[0].resident_bytes()
+    return cluster.members[0].resident_bytes() - empty
 
 
 def read(cluster, documents, depth):
@@ -102,7 +103,7 @@ def measure_documents(options, goals):
         with contextlib.ExitStack() as stack:
             node = start_node(stack, "always")
             memory[name] = (
-                load(node, documents, 3) / 1e6, load(start_valkey(stack), documents, 0.2) / 1e6)
+                load(node, documents, 7) / 1e6, load(start_valkey(stack), documents, 0.2) / 1e6)
             if name == "pages":
                 continue
             baseline = (comparison.start_nodes(stack, options.old, 1, "--replicas", 1)
@@ -115,7 +116,7 @@ def measure_documents(options, goals):
                 goals.at_most(f"CPU time of GET: {label}", statistics.median(ratios), 1.3)
     comparison.print_table(
         "CPU microseconds per GET", ["", "always", "old" if options.old else "off", "ratio"], rows)
-    goals.at_most("memory against Valkey", print_sizes("Resident MB with always", memory), 0.5)
+    goals.at_most("memory against Valkey", print_sizes("Growth of resident MB with always", memory), 0.5)
     title = f"Documents that fit into {options.limit_mib} MiB with auto"
     goals.at_least("capacity against Valkey", print_sizes(title, capacity), 1.8)
 

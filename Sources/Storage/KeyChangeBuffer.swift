@@ -114,11 +114,13 @@ package struct KeyChangeBuffer {
         _ source: RecordWriter.Source, _ hash: KeyHash, replacing stored: RecordView?, isCopy: Bool
     ) {
         if let journal, !journal.isPaused, journal.records(source.key, source.contentType) {
-            // A tombstone with an expiry is another owner's copy of a value that has expired.
-            let isDelete = source.kind == .tombstone && source.expiry == nil
+            // Any other tombstone with an expiry is a copy of a value that has expired.
+            let isEviction = stored?.version.afterEviction == source.version
+            let isDelete = source.kind == .tombstone && (source.expiry == nil || isEviction)
             journal.append(
                 isDelete ? .delete : .set, source.key, hash, source.version,
-                contentType: isDelete ? .bytes : source.contentType, expiry: source.expiry,
+                contentType: isDelete ? .bytes : source.contentType,
+                expiry: isDelete ? nil : source.expiry,
                 isRuledOut: journal.rulesOut(source))
         }
         guard filter > .none || !watched.isEmpty else { return }

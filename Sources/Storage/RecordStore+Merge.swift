@@ -42,7 +42,7 @@ extension RecordStore {
         let slot = index.slot(of: source.key, hash, segments.bases)
         let stored = slot.map { segments.bases.record(RecordAddress(slot: $0.pointee)) }
         if let version = stored?.version {
-            if version == source.version {
+            if version == source.version, stored.map(source.isLaterEviction(than:)) != true {
                 if let stored, !source.isSameValue(as: stored, dictionaries.all) {
                     return .conflictingValue
                 }
@@ -249,9 +249,17 @@ extension RecordWriter.Source {
             && stored.size == size
     }
 
+    /// Two owners can evict a version at different times. All keep the later tombstone, so that
+    /// they purge it in the same round.
+    fileprivate func isLaterEviction(than stored: RecordView) -> Bool {
+        kind == .tombstone && stored.isTombstone && stored.hasExpiry
+            && storedExpiry > stored.expiryMilliseconds
+    }
+
     /// Returns whether a stored record of the same version has the same content. An expired value
     /// and the tombstone it was converted to count as equal.
     fileprivate func isSameValue(as stored: RecordView, _ dictionaries: [ValueDictionary]) -> Bool {
+        if kind == .tombstone, stored.isTombstone, stored.hasExpiry { return expiry != nil }
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
         guard stored.contentType == contentType, stored.valueLength == value.count else {

@@ -13,7 +13,7 @@ package struct StoreConfiguration: Sendable {
     /// Whether values that have not been read recently are evicted near the memory limit, so that
     /// writes keep succeeding (rule E1).
     package var evicts: Bool
-    /// Whether eviction only nominates keys with an expiry, which the node then deletes.
+    /// Whether eviction takes only keys that have an expiry, and leaves tombstones.
     package var evictsOnlyExpiring = false
     /// Whether values that have not been read recently are spilled to disk: they leave memory but
     /// remain readable from the log.

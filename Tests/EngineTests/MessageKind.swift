@@ -246,10 +246,10 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             var rest = bytes
             var reencoded: [UInt8] = []
             while !rest.isEmpty {
-                guard let (key, version, size) = PeerEvictionNotice.first(of: rest) else {
+                guard let (key, version, expiry, size) = PeerEvictionNotice.first(of: rest) else {
                     return nil
                 }
-                PeerEvictionNotice.append(key, version, to: &reencoded)
+                PeerEvictionNotice.append(key, version, expiry: expiry, to: &reencoded)
                 rest = UnsafeRawBufferPointer(rebasing: rest[size...])
             }
             return reencoded

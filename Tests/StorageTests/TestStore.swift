@@ -56,7 +56,7 @@ final class TestStore {
         var keys: [Key] = []
         store.takeEvictionNotices().withUnsafeBytes { bytes in
             var rest = bytes
-            while let (key, _, size) = PeerEvictionNotice.first(of: rest) {
+            while let (key, _, _, size) = PeerEvictionNotice.first(of: rest) {
                 keys.append(Key(Array(key)))
                 rest = UnsafeRawBufferPointer(rebasing: rest[size...])
             }

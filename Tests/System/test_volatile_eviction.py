@@ -16,7 +16,7 @@ def test_a_queue_and_locks_survive_eviction_and_a_restart(new_cluster):
                 client.call("RPUSH", "queue", jobs[n])
                 client.call("SET", f"lock:{n}", n, "NX")
                 cache = [("SET", f"c:{n}:{i}", os.urandom(8000), "EX", 9999) for i in range(16)]
-                wait_until("there is room", lambda: set(client.pipeline(cache)) == {b"OK"})
+                assert set(client.pipeline(cache)) == {b"OK"}
 
     call(first.resp, "SET", "c:0:0", "an older version without an expiry")
     write(range(150))

@@ -37,6 +37,11 @@ public struct GrepvineVersion: Hashable, Sendable {
             : Version(clock: clock, origin: next | 1)
     }
 
+    /// The version of the tombstone that `volatile-s3fifo` leaves, which is below every successor.
+    package var afterEviction: Version? {
+        origin < .max - 1 ? Version(clock: clock, origin: origin + 1) : nil
+    }
+
     /// Whether this version was written by an atomic command or an expiry change, which builds on
     /// the previous record. A late write with a lower version cannot count as applied and
     /// overwritten by it, because the command did not read that write (rule C2).

@@ -213,7 +213,7 @@ package struct Node: ~Copyable {
         let hasBatched =
             isBatching || atomicCommands.queues.hasReady || context.replies.order.hasReady
         isBatching = false
-        if hasBatched || replica.store.needsAtomicCommands { startReady() }
+        if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
     }
 
@@ -231,7 +231,6 @@ package struct Node: ~Copyable {
                 atomicCommands.checkChangedCollections(&context, &replica)
             }
             if context.replies.order.hasReady { startQueuedRequests() }
-            if replica.store.hasNominations { atomicCommands.evict(&context, &replica) }
         } while atomicCommands.queues.hasReady || context.replies.order.hasReady
             || !replica.promises.freed.isEmpty
             || atomicCommands.transactionQueue.hasReady

@@ -1,5 +1,4 @@
 package import GrepvineDistCore
-import GrepvineStorage
 
 /// An expiry change that runs as an atomic command, because rewriting the value that it has read
 /// could undo a concurrent write.
@@ -52,18 +51,6 @@ extension AtomicExpiryChange {
 }
 
 extension AtomicCommandCoordinator {
-    /// Deletes the keys that the store has nominated for eviction. The condition protects a key
-    /// that has lost its expiry meanwhile (design decision 0135).
-    package mutating func evict(_ context: inout NodeContext, _ replica: inout LocalReplica) {
-        let nominations = replica.takeNominations()
-        guard context.isSoleOwner || context.time.isKnown else { return }
-        let deadline = context.now.instant + context.timeouts.operation
-        for (key, version) in nominations {
-            let delete = AtomicCommand(batching: [AtomicCommand("del")], if: .hasVersion(version))
-            execute(delete, on: key, .eviction(key), until: deadline, &context, &replica)
-        }
-    }
-
     package mutating func execute(
         _ expiry: AtomicExpiryChange, until deadline: Instant, _ context: inout NodeContext,
         _ replica: inout LocalReplica

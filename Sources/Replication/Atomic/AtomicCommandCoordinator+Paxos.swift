@@ -359,9 +359,6 @@ extension AtomicCommandCoordinator {
             handleCommitRecord(response, of: transaction, &context, &replica)
         case .orphanCheck(let collection):
             deleteOrphanChunks(collection, holding: response, &context)
-        case .eviction(let key):
-            guard case .atomic(let reply, _) = response else { return }
-            replica.endNomination(of: key, wasDeleted: reply == .array([.integer(1)]))
         case .expiryChange(let expiry):
             let receipt = expiry.response(from: response, context)
             context.reply(receipt, to: expiry.change.request)

@@ -133,8 +133,6 @@ package struct QueuedCommand {
         /// This node, which is checking whether a collection still references suspected orphan
         /// chunks.
         case orphanCheck(Key)
-        /// This node, which is evicting a key that has an expiry.
-        case eviction(Key)
         /// A client's request to change an expiry, which expects a write receipt.
         indirect case expiryChange(AtomicExpiryChange)
         /// A request for a system record, which expects an entry or a write receipt.

@@ -8,7 +8,7 @@ extension LocalReplica {
     /// Whether a write may be rejected as no newer than an evicted record. That remains possible
     /// after eviction was switched off.
     func isAffectedByEviction(_ context: borrowing NodeContext) -> Bool {
-        context.limits.eviction == .s3fifo || store.hasEvicted
+        context.limits.eviction != .noeviction || store.hasEvicted
     }
 
     /// Sends the store's pending eviction notices to the other owners of each key, in one frame per
@@ -18,7 +18,7 @@ extension LocalReplica {
         var batches: [NodeID: [UInt8]] = [:]
         takeEvictionNotices().withUnsafeBytes { bytes in
             var remaining = bytes
-            while let (key, _, size) = PeerEvictionNotice.first(of: remaining) {
+            while let (key, _, _, size) = PeerEvictionNotice.first(of: remaining) {
                 for owner in context.topology?.owners(of: Slot(of: key.bytes).partition) ?? []
                 where owner != context.id {
                     batches[owner, default: []] += remaining.prefix(size)
@@ -38,7 +38,7 @@ extension LocalReplica {
     ) -> Bool {
         var remaining = body
         while !remaining.isEmpty {
-            guard let (key, version, size) = PeerEvictionNotice.first(of: remaining) else {
+            guard let (key, version, expiry, size) = PeerEvictionNotice.first(of: remaining) else {
                 return false
             }
             let partition = Slot(of: key.bytes).partition
@@ -46,8 +46,13 @@ extension LocalReplica {
                 context.topology?.isOwner(peer, of: partition) == true,
                 context.clock.observe(version.clock, at: context.now.wall)
             {
-                let hash = store.hash(of: key, partition: partition)
-                evict(key, hash, upTo: version)
+                if let expiry {
+                    var tombstone = Record.tombstone(Key(Array(key)), version)
+                    tombstone.expiry = expiry
+                    _ = merge(tombstone.encoded(), expected: nil, &context)
+                } else {
+                    evict(key, store.hash(of: key, partition: partition), upTo: version)
+                }
             }
             remaining = UnsafeRawBufferPointer(rebasing: remaining[size...])
         }

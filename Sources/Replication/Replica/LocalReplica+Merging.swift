@@ -147,6 +147,13 @@ extension LocalReplica {
             ["partition": .count(record.partition.number), "version": .of(record.version)])
     }
 
+    /// Whether a write at or below the purge horizon repeats or evicts the stored version.
+    func mayPassHorizon(_ record: RecordView, _ hash: KeyHash) -> Bool {
+        let stored = store.find(record.key, hash)?.version
+        return stored == record.version
+            || record.evicts(stored, after: horizons.horizon(of: hash.partition))
+    }
+
     /// Returns the reply to a write that is too old to accept, because tombstones up to its
     /// timestamp may have been purged, and whose version is not already stored (rule T2).
     func belowHorizonReply(

@@ -51,8 +51,7 @@ extension LocalReplica {
         admission: WriteAdmission = .ordinary, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
-        if horizons.rejects(record.clock, in: hash.partition),
-            store.find(record.key, hash)?.version != record.version,
+        if horizons.rejects(record.clock, in: hash.partition), !mayPassHorizon(record, hash),
             context.configuration.plantedBug != .replayAfterPurge
         {
             return belowHorizonReply(record, hash, expected: expected, &context)
@@ -206,6 +205,7 @@ extension LocalReplica {
         -> PartitionDigest
     {
         horizons.joinRound(partition, upTo: limit)
+        store.evictionTime = max(store.evictionTime, limit.wall)
         return store.digest(of: partition, upTo: limit)
     }
 
@@ -320,11 +320,6 @@ extension LocalReplica {
     }
 
     mutating func takeEvictionNotices() -> [UInt8] { store.takeEvictionNotices() }
-    mutating func takeNominations() -> [(key: Key, version: Version)] { store.takeNominations() }
-
-    mutating func endNomination(of key: Key, wasDeleted: Bool) {
-        store.endNomination(of: key, wasDeleted: wasDeleted)
-    }
 
     /// Evicts a key that another owner has evicted.
     mutating func evict(_ key: UnsafeRawBufferPointer, _ hash: KeyHash, upTo version: Version) {

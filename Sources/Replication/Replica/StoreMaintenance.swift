@@ -22,7 +22,7 @@ package struct StoreMaintenance {
     mutating func beginCycle(_ store: inout RecordStore, _ context: borrowing NodeContext) {
         store.releaseIdleSpare()
         store.tickCompression()
-        store.tickNominations()
+        store.evictionTime = max(context.now.wall, context.clock.latest.wall)
         store.use(hugePages: !context.isRebalancingUnderLoad)
         updateEvictionPartitions(&store, context)
         compactionBudget = 1 << 20

@@ -18,7 +18,8 @@ package struct SpaceQueryMessage: DecodablePeerMessage {
 
     package init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
-        need = Int(min(reader.readUInt64() ?? 0, 1 << 48))
+        guard let need = reader.readUInt64() else { return nil }
+        self.need = Int(min(need, 1 << 48))
     }
 }
 

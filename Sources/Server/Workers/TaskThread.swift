@@ -8,7 +8,7 @@ final class TaskThread<Output: Sendable>: @unchecked Sendable {
     private let tasks: Mailbox<@Sendable () -> Output>
     private let results: Mailbox<Output>
     private let name: String
-    /// Whether the thread has the lowest priority.
+    /// Whether the thread has the lowest priority, and releases its free memory when idle.
     private let isBackground: Bool
     private var worker: WorkerThread?
 
@@ -40,7 +40,13 @@ final class TaskThread<Output: Sendable>: @unchecked Sendable {
 
     private func run() {
         if isBackground { grepvine_lower_thread_priority(39) }
-        tasks.serve { batch in
+        var hasWorked = false
+        func trimHeap() {
+            if hasWorked, isBackground { grepvine_trim_heap() }
+            hasWorked = false
+        }
+        tasks.serve(idle: trimHeap) { batch in
+            hasWorked = true
             for task in batch where !tasks.hasClosed { _ = results.post(task()) }
         }
     }

@@ -41,7 +41,9 @@ struct EvictionScanState {
     /// `takeEvictionNotices`.
     var pendingNotices: [UInt8] = []
     var notifiesOwners = false
-    var nominations = EvictionNominations()
+    /// Under `volatile-s3fifo`, the serials of the segments that hold no candidate, by number.
+    var skippedSegments: [Int: UInt64] = [:]
+    var time = WallTime(milliseconds: 0)
 
     /// The bytes that eviction scans per byte written. The ratio allows for scanned records that
     /// must be skipped because another owner decides on their eviction.
@@ -61,24 +63,30 @@ struct EvictionScanState {
             preallocate: configuration.evicts && !configuration.evictsOnlyExpiring)
     }
 
-    var canQueueDecision: Bool { pendingNotices.count < Self.maxNoticeBytes && !nominations.isFull }
+    var canQueueNotice: Bool { pendingNotices.count < Self.maxNoticeBytes }
 
-    mutating func queueNotice(_ key: UnsafeRawBufferPointer, _ version: Version) {
+    mutating func queueNotice(
+        _ key: UnsafeRawBufferPointer, _ version: Version, expiry: WallTime? = nil
+    ) {
         guard notifiesOwners else { return }
-        PeerEvictionNotice.append(key, version, to: &pendingNotices)
+        PeerEvictionNotice.append(key, version, expiry: expiry, to: &pendingNotices)
     }
 }
 
-/// The encoding of one eviction decision for other owners: timestamp, origin, key length and key.
+/// The encoding of one eviction decision for other owners: timestamp, origin, key length, expiry
+/// and key. Only `volatile-s3fifo` sends an expiry, and the notice then describes a tombstone.
 package enum PeerEvictionNotice {
-    static let headerSize = 18
+    static let headerSize = 26
 
     package static func append(
-        _ key: UnsafeRawBufferPointer, _ version: Version, to bytes: inout [UInt8]
+        _ key: UnsafeRawBufferPointer, _ version: Version, expiry: WallTime? = nil,
+        to bytes: inout [UInt8]
     ) {
+        let time = expiry?.milliseconds ?? 0
         withUnsafeBytes(of: version.clock.rawValue.littleEndian) { bytes.append(contentsOf: $0) }
         withUnsafeBytes(of: version.origin.littleEndian) { bytes.append(contentsOf: $0) }
         withUnsafeBytes(of: UInt16(key.count).littleEndian) { bytes.append(contentsOf: $0) }
+        withUnsafeBytes(of: time.littleEndian) { bytes.append(contentsOf: $0) }
         bytes.append(contentsOf: key)
     }
 
@@ -86,22 +94,20 @@ package enum PeerEvictionNotice {
     /// truncated or invalid.
     package static func first(
         of bytes: UnsafeRawBufferPointer
-    ) -> (key: UnsafeRawBufferPointer, version: Version, size: Int)? {
+    ) -> (key: UnsafeRawBufferPointer, version: Version, expiry: WallTime?, size: Int)? {
         guard bytes.count > headerSize else { return nil }
         func load<Field: FixedWidthInteger & BitwiseCopyable>(
             _ offset: Int, as field: Field.Type
         ) -> Field {
             Field(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: field))
         }
-        let length = Int(load(16, as: UInt16.self))
-        guard length > 0, length <= Key.maxLength, bytes.count >= headerSize + length else {
-            return nil
-        }
+        let (length, time) = (Int(load(16, as: UInt16.self)), load(18, as: Int64.self))
+        guard length > 0, bytes.count >= headerSize + length, time >= 0 else { return nil }
         let version = Version(
             clock: HybridTimestamp(rawValue: load(0, as: UInt64.self)),
             origin: load(8, as: UInt64.self)
         )
         let key = UnsafeRawBufferPointer(rebasing: bytes[headerSize..<headerSize + length])
-        return (key, version, headerSize + length)
+        return (key, version, time == 0 ? nil : WallTime(milliseconds: time), headerSize + length)
     }
 }

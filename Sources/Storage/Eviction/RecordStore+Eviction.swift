@@ -41,15 +41,16 @@ extension RecordStore {
     }
 
     private func isAbove(_ threshold: Int, with size: Int) -> Bool {
-        liveBytes + indexBytes + size - evictor.nominations.bytes > threshold
+        // Tombstones that are about to be purged should not displace further values.
+        let purged = configuration.evictsOnlyExpiring ? min(tombstoneBytes, capacity / 24) : 0
+        return usedBytes + size - purged > threshold
     }
 
     @discardableResult
     mutating func evict(_ budget: Int, for size: Int) -> Int {
         guard evictor.mode != .paused else { return 0 }
         var scanned = 0
-        while scanned < budget, isAbove(evictionThresholds.soft, with: size),
-            evictor.canQueueDecision
+        while scanned < budget, isAbove(evictionThresholds.soft, with: size), evictor.canQueueNotice
         {
             if scanned == 0, totals.expiring > 0 { expire(budget: 64, now: compactor.now) }
             guard evictionVictim != 0 || chooseVictim() else { break }
@@ -75,10 +76,10 @@ extension RecordStore {
 
     private mutating func chooseVictim() -> Bool {
         let isSpilling = evictor.mode == .spilling
-        let isNominating = configuration.evictsOnlyExpiring && !isSpilling
-        guard !isNominating || totals.expiring > totals.expiringInternalValues,
+        let isVolatile = configuration.evictsOnlyExpiring && !isSpilling
+        guard !isVolatile || totals.expiring > totals.expiringInternalValues,
             let victim = segments.nextToEvict(
-                isSpilling: isSpilling, skipping: evictor.nominations.skippedSegments)
+                isSpilling: isSpilling, skipping: evictor.skippedSegments)
         else { return false }
         (evictor.victim, evictor.position) = (victim, 0)
         // Stop compacting a segment that is about to be spilled to disk: the index will point at
@@ -86,7 +87,7 @@ extension RecordStore {
         if isSpilling, victim == compactor.victim { compactor.victim = 0 }
         evictor.serial = segments.states[victim].serial
         // The scan undoes this when it finds a candidate.
-        if isNominating { evictor.nominations.skippedSegments[victim] = evictor.serial }
+        if isVolatile { evictor.skippedSegments[victim] = evictor.serial }
         return true
     }
 
@@ -110,7 +111,8 @@ extension RecordStore {
         guard let slot = index.slot(at: from, hash) else { return }
         let record = segments.bases.record(from)
         guard !configuration.evictsOnlyExpiring else {
-            return nominate(record, slot, isDecider: force || evictor.isDecider[hash.tableNumber])
+            let isDecider = force || evictor.isDecider[hash.tableNumber]
+            return evictIfExpiring(record, hash, slot, isDecider: isDecider)
         }
         if record.contentType.isChunk, !record.isTombstone {
             // A root that is rewritten all the time is never scanned. If a whole pass has not made

@@ -20,7 +20,7 @@ extension RecordStore {
             evicts != configuration.evicts || onlyExpiring != configuration.evictsOnlyExpiring
         else { return }
         configuration.evictsOnlyExpiring = onlyExpiring
-        evictor.nominations = EvictionNominations()
+        evictor.skippedSegments = [:]
         (configuration.evicts, configuration.spills) = (evicts, !evicts && segmentLog != nil)
         if evicts, !onlyExpiring { evictor.history.allocate() }
         // A partly spilled segment must be finished, which `setEvictionMode` does.
@@ -38,7 +38,7 @@ extension RecordStore {
             guard spillGroup(force: false) != nil else { return }
         }
         (evictor.mode, evictor.victim) = (mode, 0)
-        evictor.nominations = EvictionNominations()
+        evictor.skippedSegments = [:]
         guard mode == .evicting, hasColdValues, !configuration.evictsOnlyExpiring else { return }
         for partition in Partition.all { evictSpilledValues(in: partition) }
     }

@@ -47,7 +47,14 @@ extension RecordStore {
             guard let found = index.likelyAddress(item.hash) else { continue }
             segments.bases.prefetchHeader(at: found)
             if item.use != .version { grepvine_prefetch(segments.bases.pointer(found) + 111) }
-            if item.use == .write { segments.prefetchDeadBit(of: found) }
+            if item.use == .write {
+                segments.prefetchDeadBit(of: found)
+            } else if item.use != .version, savedBytes > 0 {
+                // Unlike a copy, decompression waits for one cache line after the other.
+                for line in 1...3 {
+                    grepvine_prefetch(segments.bases.pointer(found) + 111 + 64 * line)
+                }
+            }
         }
     }
 

@@ -23,7 +23,7 @@ extension RecordStore {
         // Mark the record as accessed, so that eviction treats it as recently written.
         if configuration.evictsOrSpills { slot.pointee |= KeyIndex.accessedBit }
         if configuration.evictsOnlyExpiring, source.storedExpiry != 0 {
-            evictor.nominations.skippedSegments[address.segment] = nil
+            evictor.skippedSegments[address.segment] = nil
         }
     }
 }

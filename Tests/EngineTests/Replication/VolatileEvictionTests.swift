@@ -34,4 +34,60 @@ struct VolatileEvictionTests {
         let hasHistory = test.node.store.hasEvicted
         #expect(!hasHistory)
     }
+
+    private func makeCluster() -> ThreeNodeCluster {
+        let cluster = ThreeNodeCluster {
+            $0.limits.maxMemory = 4 << 20
+            $0.limits.eviction = .volatileS3fifo
+        }
+        cluster.run(for: .seconds(2))
+        _ = cluster.call([["SET", "key", "cached", "EX", "1000"]])
+        return cluster
+    }
+
+    /// Writes more than the memory can hold.
+    private func displace(in cluster: ThreeNodeCluster) {
+        let value = String(repeating: "x", count: 14000)
+        for key in 0..<500 {
+            #expect(cluster.call([["SET", "c\(key)", value, "EX", "1000"]]).reply == "+OK\r\n")
+        }
+        let isEvicted = cluster.nodes[0].node.store.find(Key("key"))?.isTombstone
+        #expect(isEvicted == true)
+    }
+
+    @Test("an eviction loses against an earlier write that only one replica holds (E1)")
+    func writeAtOne() throws {
+        let cluster = makeCluster()
+        let version = cluster.nodes[2].node.store.find(Key("key"))?.version
+        let record = Record(
+            key: Key("key"), version: try #require(version).successor(salt: 0),
+            value: Array("kept".utf8))
+        let third = cluster.nodes[2]
+        func store(in node: inout Node) {
+            _ = node.replica.merge(record.encoded(), expected: nil, &node.context)
+        }
+        store(in: &third.node)
+        displace(in: cluster)
+        cluster.isolated = [1]
+        var reply = cluster.call([["GET", "key"]]).reply
+        cluster.run(for: .seconds(1)) { reply += cluster.client.proceed() }
+        #expect(reply == "$4\r\nkept\r\n")
+    }
+
+    @Test("all owners follow the eviction of a value below the purge horizon, and keep it (T4)")
+    func belowHorizon() {
+        let (cluster, partition) = (makeCluster(), Partition(of: Key("key")))
+        cluster.run(for: .milliseconds(300))
+        let limit = HybridTimestamp(cluster.nodes[0].now.wall + .milliseconds(-100))
+        for test in cluster.nodes {
+            _ = test.node.replica.joinPurgeRound(for: partition, upTo: limit)
+        }
+        displace(in: cluster)
+        for test in cluster.nodes {
+            let purged = test.node.replica.purge(partition, upTo: limit)
+            let isEvicted = test.node.store.find(Key("key"))?.isTombstone
+            let rejections = test.node.context.metrics.tombstoneGC.rejectedWrites
+            #expect(purged == 0 && isEvicted == true && rejections == 0)
+        }
+    }
 }

@@ -57,9 +57,7 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         copied.write(to: &body)
         caughtUp.write(to: &body)
         recovering.write(to: &body)
-        if savedBytes > 0 || maxUncompressedBytes < Self.unlimited {
-            for count in [savedBytes, maxUncompressedBytes] { body.write(UInt64(count)) }
-        }
+        for count in [savedBytes, maxUncompressedBytes] { body.write(UInt64(count)) }
         return body.bytes
     }
 
@@ -79,9 +77,8 @@ package struct RebalanceReport: DecodablePeerMessage, Equatable {
         (self.dataBytes, self.receivedBytes) = (dataBytes, receivedBytes)
         capacityBytes = capacity == 0 ? nil : capacity
         (self.copied, self.caughtUp, self.recovering) = (copied, caughtUp, recovering)
-        if let saved = readCount(), let uncompressed = readCount() {
-            (savedBytes, maxUncompressedBytes) = (saved, uncompressed)
-        }
+        guard let saved = readCount(), let uncompressed = readCount() else { return nil }
+        (savedBytes, maxUncompressedBytes) = (saved, uncompressed)
     }
 }
 

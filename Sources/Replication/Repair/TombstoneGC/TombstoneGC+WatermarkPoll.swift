@@ -23,8 +23,15 @@ extension TombstoneGC {
             return false
         }
         nextPoll = context.now.instant + context.configuration.repair.purgeInterval
-        nextEarlyPoll = context.now.instant + context.configuration.repair.gracePeriod
+        nextEarlyPoll =
+            context.now.instant + context.configuration.repair.gracePeriod / speedup(context)
         return true
+    }
+
+    /// The factor by which early purges come sooner while tombstones displace cached values.
+    private func speedup(_ context: borrowing NodeContext) -> Int {
+        let evictsByDeleting = context.limits.eviction == .volatileS3fifo
+        return evictsByDeleting && pressure == .critical ? 4 : 1
     }
 
     /// Returns the timestamp up to which to propose purging: a margin below both the current time
@@ -37,7 +44,8 @@ extension TombstoneGC {
         let repair = context.configuration.repair
         let margin =
             pressure == .none
-            ? repair.purgeMargin : min(repair.purgeMargin, repair.earlyPurgeMargin)
+            ? repair.purgeMargin
+            : min(repair.purgeMargin, repair.earlyPurgeMargin / speedup(context))
         return HybridTimestamp(min(watermark.wall, context.now.wall) + (.zero - margin))
     }
 
