@@ -30,6 +30,7 @@ struct CompressionSeedTests {
         expect(["eviction", "move"]) {
             $0.evictingMemory != nil && $0.topologyScript != nil && $0.coldKeys > 42
         }
+        expect(["eviction"]) { $0.evictsOnlyExpiring && $0.coldKeys > 42 }
         expect(["chunks", "blackout"]) {
             $0.hasRedisClients && $0.isPersistent && $0.memoryLimit == nil
         }

@@ -106,6 +106,8 @@ package struct HistoryChecker {
     /// Whether values may be evicted. A read may then miss at any time, but must still never return
     /// an older version (rule E1).
     let allowsEviction: Bool
+    /// Whether eviction may only bring an expiry forward.
+    var evictsOnlyExpiring = false
     private(set) var quorumGreps = QuorumGrepChecker()
     private var calls: [Call] = []
     private var keys: [Key: KeyHistory] = [:]
@@ -286,10 +288,11 @@ extension HistoryChecker {
     /// explains it.
     private mutating func checkMiss(_ number: Int, _ call: Call, at time: WallTime) {
         guard call.operation.mustSeeCommitted, call.committedVersion > .zero else { return }
-        guard !allowsEviction else { return }
+        guard !allowsEviction || evictsOnlyExpiring else { return }
+        let latest = allowsEviction ? WallTime(milliseconds: .max) : time + skew
         let key = call.operation.key
         let reasons = (keys[key]?.removals ?? []).filter {
-            $0.mayRemove(call.committedVersion, by: time + skew)
+            $0.mayRemove(call.committedVersion, by: latest)
         }
         guard !reasons.isEmpty else {
             return reportViolation(

@@ -89,8 +89,10 @@ package struct SimulationPlan: Sendable {
     package private(set) var hasDirectClients = false
     /// A small memory limit in bytes, without eviction, that the Redis clients keep reaching.
     package private(set) var fullMemory: Int?
-    /// Whether `fullMemory` has `volatile-s3fifo`. Only ballast expires, so no loss is allowed.
-    package private(set) var evictsBallast = false
+    /// Whether only ballast expires and can be evicted, so that no loss is allowed.
+    var evictsBallast: Bool { evictsOnlyExpiring && fullMemory != nil }
+    /// Whether `fullMemory` or `evictingMemory` has `volatile-s3fifo`.
+    private(set) var evictsOnlyExpiring = false
     /// Whether some syncs fail. Only runs that sync every write have this fault.
     package private(set) var hasFailedSyncs = false
     /// Whether the run ends with power failures of all nodes that lose acknowledged writes.
@@ -216,8 +218,8 @@ package struct SimulationPlan: Sendable {
 
     private mutating func addVolatileEviction(seed: UInt64) {
         var random = SeededGenerator(seed: seed ^ 35 << 56)
-        guard fullMemory != nil, random.oneIn(2) else { return }
-        (evictsBallast, changesExpiries) = (true, false)
+        evictsOnlyExpiring = fullMemory ?? evictingMemory != nil && random.oneIn(2)
+        if evictsBallast { changesExpiries = false }
     }
 
     /// Adds five replicas, and replaces some scripts by those with several or automatic removals.
@@ -414,7 +416,7 @@ package struct SimulationPlan: Sendable {
         }
         if let spillingMemory { configuration.limits.maxMemory = spillingMemory }
         if let fullMemory { configuration.limits.maxMemory = fullMemory }
-        if evictsBallast { configuration.limits.eviction = .volatileS3fifo }
+        if evictsOnlyExpiring { configuration.limits.eviction = .volatileS3fifo }
         if let journalMemory { configuration.limits.maxJournalMemory = journalMemory }
         if let clientMemory {
             configuration.limits.maxClientMemory = clientMemory

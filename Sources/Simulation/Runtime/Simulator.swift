@@ -94,6 +94,7 @@ final class Simulator {
         checker = HistoryChecker(
             skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1),
             allowsEviction: plan.evictingMemory != nil)
+        checker.evictsOnlyExpiring = plan.evictsOnlyExpiring
         clients = (0..<plan.clients + (plan.hasLedger ? 3 : 0)).map { SimulatedClient(number: $0) }
         ledger = CoordinationWorkloads(skew: plan.hasLargeClockSkew ? .seconds(11) : .seconds(1))
         workload = KeyValueWorkload(plan)

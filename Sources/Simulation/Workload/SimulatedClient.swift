@@ -146,7 +146,9 @@ struct KeyValueWorkload {
             let expires = Int.random(in: 0..<8, using: &random) == 0
             let ttl = Duration.milliseconds(Int64.random(in: 100...4_000, using: &random))
             let value = value(for: key, at: wall, &random)
-            return .init(.set(value: value, expiry: expires ? wall + ttl : nil), key, level)
+            let isCached = plan.evictsOnlyExpiring && written % 5 != 0
+            let expiry = expires ? wall + ttl : isCached ? wall + .seconds(100_000_000) : nil
+            return .init(.set(value: value, expiry: expiry), key, level)
         case 80..<92: return .init(.delete, key, level)
         default:
             let isForever = Bool.random(using: &random)
