@@ -252,14 +252,14 @@ extension RecordWriter.Source {
     /// Two owners can evict a version at different times. All keep the later tombstone, so that
     /// they purge it in the same round.
     fileprivate func isLaterEviction(than stored: RecordView) -> Bool {
-        kind == .tombstone && stored.isTombstone && stored.hasExpiry
-            && storedExpiry > stored.expiryMilliseconds
+        kind == .tombstone && stored.isTombstone && storedExpiry > stored.expiryMilliseconds
     }
 
     /// Returns whether a stored record of the same version has the same content. An expired value
     /// and the tombstone it was converted to count as equal.
     fileprivate func isSameValue(as stored: RecordView, _ dictionaries: [ValueDictionary]) -> Bool {
-        if kind == .tombstone, stored.isTombstone, stored.hasExpiry { return expiry != nil }
+        // Read repair sends a tombstone without its expiry.
+        if kind == .tombstone, stored.isTombstone { return true }
         guard stored.expiry == expiry else { return false }
         guard stored.kind == kind else { return expiry != nil }
         guard stored.contentType == contentType, stored.valueLength == value.count else {

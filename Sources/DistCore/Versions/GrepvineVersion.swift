@@ -29,7 +29,7 @@ public struct GrepvineVersion: Hashable, Sendable {
     ///
     /// - Parameter salt: must differ between concurrent changes of the same record.
     package func successor(salt: UInt64) -> Version {
-        let (next, overflow) = origin.addingReportingOverflow(2 + (salt >> 33) << 1)
+        let (next, overflow) = origin.addingReportingOverflow(4 + (salt >> 33) << 1)
         // Only a faulty peer can report the last timestamp, which has no successor.
         if overflow, clock.rawValue == .max { return .upperBound(clock) }
         return overflow
@@ -38,8 +38,9 @@ public struct GrepvineVersion: Hashable, Sendable {
     }
 
     /// The version of the tombstone that `volatile-s3fifo` leaves, which is below every successor.
+    /// It keeps `isReadModifyWrite`.
     package var afterEviction: Version? {
-        origin < .max - 1 ? Version(clock: clock, origin: origin + 1) : nil
+        origin < .max - 2 ? Version(clock: clock, origin: origin + 2) : nil
     }
 
     /// Whether this version was written by an atomic command or an expiry change, which builds on

@@ -47,9 +47,7 @@ extension LocalReplica {
                 context.clock.observe(version.clock, at: context.now.wall)
             {
                 if let expiry {
-                    var tombstone = Record.tombstone(Key(Array(key)), version)
-                    tombstone.expiry = expiry
-                    _ = merge(tombstone.encoded(), expected: nil, &context)
+                    merge(evictionOf: key, version, at: expiry, &context)
                 } else {
                     evict(key, store.hash(of: key, partition: partition), upTo: version)
                 }

@@ -147,16 +147,29 @@ extension LocalReplica {
             ["partition": .count(record.partition.number), "version": .of(record.version)])
     }
 
-    /// Whether a write at or below the purge horizon repeats or evicts the stored version.
+    /// Whether a write at or below the purge horizon repeats the stored version, or evicts it at a
+    /// time after the horizon (design decision 0135).
     func mayPassHorizon(_ record: RecordView, _ hash: KeyHash) -> Bool {
         let stored = store.find(record.key, hash)?.version
         return stored == record.version
-            || record.evicts(stored, after: horizons.horizon(of: hash.partition))
+            || record.isTombstone && stored?.afterEviction == record.version
+                && !record.isPurgeable(behind: horizons.horizon(of: hash.partition))
+    }
+
+    /// Merges the tombstone of an eviction under `volatile-s3fifo`.
+    @discardableResult
+    mutating func merge(
+        evictionOf key: UnsafeRawBufferPointer, _ version: Version, at time: WallTime,
+        _ context: inout NodeContext
+    ) -> WriteCoordinator.Reply {
+        var tombstone = Record.tombstone(Key(Array(key)), version)
+        tombstone.expiry = time
+        return merge(tombstone.encoded(), expected: nil, &context)
     }
 
     /// Returns the reply to a write that is too old to accept, because tombstones up to its
     /// timestamp may have been purged, and whose version is not already stored (rule T2).
-    func belowHorizonReply(
+    mutating func belowHorizonReply(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         let stored = store.find(record.key, hash)?.version
@@ -168,8 +181,13 @@ extension LocalReplica {
             return partitions.countsForQuorum(record.partition)
                 ? .accepted : .acceptedWhileRecovering
         }
-        context.metrics.tombstoneGC.rejectedWrites += 1
         let horizon = horizons.horizon(of: record.partition)
+        // Read repair omits the time of an eviction, and a notice can be late.
+        if record.isTombstone, stored?.afterEviction == record.version {
+            let time = horizon.wall + .milliseconds(1)
+            return merge(evictionOf: record.key, record.version, at: time, &context)
+        }
+        context.metrics.tombstoneGC.rejectedWrites += 1
         if let stored, stored.clock > horizon {
             return supersededReply(record, by: stored, context)
         }

@@ -62,7 +62,9 @@ extension RecordStore {
     /// Compresses on the calling thread if `size` more bytes would not fit otherwise.
     @inline(__always)
     package mutating func compress(toFit size: Int) {
-        if size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
+        // The first condition is a quick bound, for stores that have plenty of room.
+        if size > (configuration.memoryLimit ?? .max) / 8 - segments.usedBytes,
+            size > inlineThreshold - usedBytes, compressor.exhaustedAt != segments.nextSerial,
             configuration.compression != .off
         {
             compressInline(toFit: size)

@@ -33,10 +33,3 @@ extension RecordStore {
         write(source, hash, at: address, replacing: record, in: slot)
     }
 }
-
-extension RecordView {
-    /// Whether this is the tombstone of an eviction of `version` that took place after `horizon`.
-    package func evicts(_ version: Version?, after horizon: HybridTimestamp) -> Bool {
-        isTombstone && version?.afterEviction == self.version && !isPurgeable(behind: horizon)
-    }
-}

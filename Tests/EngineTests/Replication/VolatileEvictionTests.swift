@@ -45,12 +45,10 @@ struct VolatileEvictionTests {
         return cluster
     }
 
-    /// Writes more than the memory can hold.
+    /// Fills the memory with keys that have no expiry.
     private func displace(in cluster: ThreeNodeCluster) {
-        let value = String(repeating: "x", count: 14000)
-        for key in 0..<500 {
-            #expect(cluster.call([["SET", "c\(key)", value, "EX", "1000"]]).reply == "+OK\r\n")
-        }
+        let value = String(repeating: "x", count: 4000)
+        for key in 0..<800 { _ = cluster.call([["SET", "k\(key)", value]]) }
         let isEvicted = cluster.nodes[0].node.store.find(Key("key"))?.isTombstone
         #expect(isEvicted == true)
     }
@@ -62,16 +60,38 @@ struct VolatileEvictionTests {
         let record = Record(
             key: Key("key"), version: try #require(version).successor(salt: 0),
             value: Array("kept".utf8))
-        let third = cluster.nodes[2]
-        func store(in node: inout Node) {
-            _ = node.replica.merge(record.encoded(), expected: nil, &node.context)
-        }
-        store(in: &third.node)
+        _ = merge(record, into: &cluster.nodes[2].node)
         displace(in: cluster)
         cluster.isolated = [1]
         var reply = cluster.call([["GET", "key"]]).reply
         cluster.run(for: .seconds(1)) { reply += cluster.client.proceed() }
         #expect(reply == "$4\r\nkept\r\n")
+    }
+
+    @Test("read repair spreads an eviction below the purge horizon, whose notice was lost (R2)")
+    func readRepair() throws {
+        let (cluster, key) = (makeCluster(), Key("key"))
+        cluster.run(for: .milliseconds(300))
+        let (now, partition) = (cluster.nodes[0].now.wall, Partition(of: key))
+        let limit = HybridTimestamp(now + .milliseconds(-100))
+        for test in cluster.nodes { test.node.replica.raiseHorizon(of: partition, to: limit) }
+        let version = cluster.nodes[0].node.store.find(key)?.version.afterEviction
+        var tombstone = Record.tombstone(key, try #require(version))
+        tombstone.expiry = now
+        _ = merge(tombstone, into: &cluster.nodes[0].node)
+        #expect(cluster.call([["GET", "key"]]).reply == "$-1\r\n")
+        let kept = cluster.nodes.filter { test in
+            guard let record = test.node.store.find(key) else { return false }
+            return record.isTombstone && !record.isPurgeable(behind: limit)
+        }
+        #expect(kept.count >= 2)
+        tombstone.expiry = nil
+        let reply = merge(tombstone, into: &cluster.nodes[0].node)
+        #expect(reply == .accepted)
+    }
+
+    private func merge(_ record: Record, into node: inout Node) -> WriteCoordinator.Reply {
+        node.replica.merge(record.encoded(), expected: nil, &node.context)
     }
 
     @Test("all owners follow the eviction of a value below the purge horizon, and keep it (T4)")
