@@ -9,7 +9,7 @@ import zipfile
 
 from harness import ROOT, require
 
-FOLDER = pathlib.Path(os.environ.get("CORPUS", ".build/corpus"), "documents").resolve()
+FOLDER = pathlib.Path(os.environ.get("CORPUS", "corpus"), "documents").resolve()
 
 
 def encode(value):
