@@ -116,7 +116,7 @@ def measure_documents(options, goals):
                 goals.at_most(f"CPU time of GET: {label}", statistics.median(ratios), 1.3)
     comparison.print_table(
         "CPU microseconds per GET", ["", "always", "old" if options.old else "off", "ratio"], rows)
-    goals.at_most("memory against Valkey", print_sizes("Growth of resident MB with always", memory), 0.5)
+    goals.at_most("memory against Valkey", print_sizes("Added MB with always", memory), 0.5)
     title = f"Documents that fit into {options.limit_mib} MiB with auto"
     goals.at_least("capacity against Valkey", print_sizes(title, capacity), 1.8)
 
