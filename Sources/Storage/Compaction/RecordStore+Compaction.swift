@@ -131,8 +131,8 @@ extension RecordStore {
         segments.cold.dead * 5 > segments.cold.bytes && !isNearLimit
     }
 
-    /// Returns the sealed segment with the highest share of dead bytes, among those on disk or
-    /// those in memory. The segments that eviction and compression are emptying are skipped.
+    /// Returns the sealed segment with the highest share of dead bytes, on disk if `isCold` and
+    /// otherwise in memory. Skips the segments that are being scanned for eviction or compression.
     private func bestCompactionVictim(isCold: Bool) -> Int? {
         let (states, busy) = (segments.states, [evictionVictim, compressionVictim])
         return states.indices.filter {

@@ -3,8 +3,8 @@ import GrepvineDistCore
 
 /// The dictionaries in the log, and the reading of compressed values.
 ///
-/// Each dictionary has a file, which is written before any record that uses it. The originals of
-/// those records stay in the log until a checkpoint, which syncs that file first.
+/// Each dictionary has a file, which is written before any record that uses it. Uncompressed
+/// records stay in the log until a checkpoint has synced the dictionary's file.
 extension RecordStore {
     /// Returns a record of this store with a readable value, or nil if it is corrupt. The result is
     /// valid until the next mutation, and the next call of this method or of `load`.
