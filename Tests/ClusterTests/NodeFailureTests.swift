@@ -130,17 +130,21 @@ extension ClusterTests {
         func retried() async throws {
             try await ProcessCluster.run { cluster in
                 try await withClient(cluster.proxy(0)) { client in
-                    cluster.pause(1)
-                    cluster.pause(2)
-                    defer { for index in [1, 2] { cluster.resume(index) } }
-                    let failure = await #expect(throws: Failure.self) {
-                        try await client.set(
-                            "k", [1], consistency: .quorum, timeout: .seconds(1))
+                    // On a busy machine the client may time out before the node's error arrives.
+                    let failure = try await eventually("the node reports a timeout") {
+                        () async throws -> Failure? in
+                        _ = try await client.set("probe", [0], consistency: .all)
+                        for index in [1, 2] { cluster.pause(index) }
+                        defer { for index in [1, 2] { cluster.resume(index) } }
+                        let failure = await #expect(throws: Failure.self) {
+                            try await client.set(
+                                "k", [1], consistency: .quorum, timeout: .seconds(1))
+                        }
+                        return failure?.version == nil ? nil : failure
                     }
-                    #expect(failure?.isDefinite == false)
-                    let version = try #require(failure?.version)
-                    #expect(failure?.message.contains("\(version)") == true)
-                    for index in [1, 2] { cluster.resume(index) }
+                    #expect(!failure.isDefinite)
+                    let version = try #require(failure.version)
+                    #expect(failure.message.contains("\(version)"))
                     let retry: @Sendable () async throws -> WriteReceipt = {
                         try await client.set(
                             "k", [1], consistency: .all, retrying: version)
