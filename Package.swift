@@ -95,7 +95,9 @@ let package = Package(
         // Pure: values in, values out.
         library("DistCore", safe: true, with: inlining),
         library("JSON", ["GrepvineDistCore"], with: inlining),
-        library("Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON"], with: inlining),
+        library(
+            "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CVectors"],
+            with: inlining),
         library("DataTypes", safe: true, ["GrepvineDistCore"], with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Compression", ["CCompression", "CZlib"]),
@@ -122,13 +124,17 @@ let package = Package(
                 "GrepvineTransport",
             ]),
         library(
-            "Tools", below + ["GrepvineReports", "GrepvineClient", "CPOSIX", "CLinux", "CZlib"]),
+            "Tools",
+            below + [
+                "GrepvineReports", "GrepvineClient", "GrepvineCompression", "CPOSIX", "CLinux",
+                "CZlib",
+            ]),
         library("Replication", below + ["GrepvineScan"], with: inlining),
         library("Queries", replication, with: inlining),
         library("Services", replication, with: inlining),
         library("Engine", features, with: inlining),
         library("Frontends", engine, with: inlining),
-        library("HTTP", engine),
+        library("HTTP", engine + ["GrepvineCompression"]),
         library("Scripting", replication + ["CLua"]),
         library(
             "Server", nodeModules + ["GrepvineClient", "CPOSIX", "CLinux", "COpenSSL"]),

@@ -14,6 +14,16 @@ try await withClient(configuration) { client in
         }
     }
 
+    var errors = GrepQuery("error", keyPrefix: "logs/")
+    errors.filter.excluded = ["healthcheck"]
+    errors.filter.newerThan = .seconds(900)
+    print(try await client.grep(errors).total())
+    for group in try await client.grep(errors).counts(by: .jsonPath("$.status")) {
+        print(group.count, group.text)
+    }
+    (errors.order, errors.limit) = (.newestFirst, 20)
+    for try await hit in client.grep(errors).hits { print(hit.time, hit.key) }
+
     var paged = GrepQuery("timeout")
     paged.limit = 100
     var cursor: String?

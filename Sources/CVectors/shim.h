@@ -24,6 +24,12 @@ static inline uint16_t grepvine_lanes_of_base64(const void *start) {
         | (bytes == '_')));
 }
 
+// The quotes, backslashes and control characters.
+static inline uint16_t grepvine_lanes_of_json(const void *start) {
+    grepvine_bytes bytes = *(const grepvine_bytes *)start;
+    return grepvine_mask_bits((grepvine_mask)((bytes < 0x20) | (bytes == '"') | (bytes == '\\')));
+}
+
 // A superset of the bytes at which a stream of zlib, zstd, bzip2, gzip, LZ4 or xz starts. Reads 17
 // bytes.
 static inline uint16_t grepvine_lanes_of_magic(const void *start) {

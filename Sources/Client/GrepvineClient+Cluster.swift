@@ -70,10 +70,32 @@ extension Client {
     /// Returns the number and size of the keys with a prefix. The result says whether it is
     /// complete.
     package func statistics(
-        of prefix: [UInt8], timeout: Duration? = nil
+        _ query: StatisticsQuery, timeout: Duration? = nil
     ) async throws(Failure) -> PrefixStatistics {
-        try Key.checkPrefix(prefix)
-        return try await send(.statistics(of: prefix), at: nil, timeout: timeout)
+        try Key.checkPrefix(query.prefix)
+        return try await send(.statistics(query), at: nil, timeout: timeout)
+    }
+
+    /// Returns the cluster's hottest keys, largest keys and largest prefixes.
+    ///
+    /// - Parameters:
+    ///   - prefix: Selects the keys that begin with these bytes.
+    ///   - limit: The maximum length of each list, which is clamped to 1 to 100.
+    ///   - includesSizes: Whether to read all key names for the sizes. Pass false when polling.
+    ///   - timeout: The time limit for the call, or nil for the configuration's `timeout`.
+    /// - Returns: The lists, which say whether they are complete.
+    /// - Throws: A `GrepvineFailure`, for example if the user may not search.
+    public func top(
+        prefix: GrepvineKey = "", limit: Int = 10, includesSizes: Bool = true,
+        timeout: Duration? = .seconds(30)
+    ) async throws -> GrepvineTop {
+        let query = StatisticsQuery(
+            prefix: prefix.bytes, limit: max(1, limit), includesSizes: includesSizes)
+        try Key.checkPrefix(query.prefix)
+        let result: PrefixStatistics = try await observe(.top) {
+            try await send(.statistics(query), of: PendingCall.Target(nil), timeout: timeout)
+        }
+        return GrepvineTop(result, prefix: query.prefix)
     }
 
     /// Returns the settings of a running node, each with its origin. Queries the node at `address`,

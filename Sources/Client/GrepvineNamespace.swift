@@ -143,7 +143,7 @@ public struct GrepvineNamespace<Value: Codable & Sendable>: Sendable {
     /// Searches the JSON documents of the namespace.
     ///
     /// The query's `keyPrefix` applies to IDs. Its globs, `atLeast` and a pattern for the target
-    /// `keys` apply to complete keys, and hits have complete keys; see `id(of:)`.
+    /// `keys` apply to complete keys, and hits and prefix groups have complete keys; see `id(of:)`.
     public func grep(
         _ query: GrepQuery, after cursor: String? = nil, timeout: Duration? = nil
     ) -> GrepStream {

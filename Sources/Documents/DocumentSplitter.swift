@@ -33,7 +33,10 @@ package struct DocumentSplitter: Sendable {
     package static let batchSize = 256 << 10
     package static let batchCount = 4096
 
+    /// Whether an array has begun.
+    package private(set) var hasArray = false
     private let maxDocumentSize: Int
+    private let isText: Bool
     private var state: State
     private var current = Batch()
     private var ready: [Batch] = []
@@ -57,12 +60,15 @@ package struct DocumentSplitter: Sendable {
     ///   - offset: The position of the first byte in a larger input; it must start a line.
     ///   - line: The number of the first line.
     ///   - acceptsArrays: False if the input is known to be NDJSON.
+    ///   - isText: Whether every line is a document, even if blank, with all bytes before its LF.
     package init(
-        maxDocumentSize: Int, offset: UInt64 = 0, line: Int = 1, acceptsArrays: Bool = true
+        maxDocumentSize: Int, offset: UInt64 = 0, line: Int = 1, acceptsArrays: Bool = true,
+        isText: Bool = false
     ) {
         (self.maxDocumentSize, self.offset, self.line) = (maxDocumentSize, offset, line)
-        state = acceptsArrays ? .undecided : .lines
-        mayHaveByteOrderMark = offset == 0
+        self.isText = isText
+        state = acceptsArrays && !isText ? .undecided : .lines
+        mayHaveByteOrderMark = offset == 0 && !isText
     }
 
     package mutating func append(_ input: [UInt8]) {
@@ -197,7 +203,7 @@ package struct DocumentSplitter: Sendable {
         if isArray {
             offset += 1
             // Blank lines before the first array do not count as elements.
-            if documentOffset == 0 { line = 1 }
+            if !hasArray { (line, hasArray) = (1, true) }
         } else {
             append([UInt8(ascii: "[")])
         }
@@ -222,7 +228,9 @@ package struct DocumentSplitter: Sendable {
     /// Adds bytes to the unfinished document, without any whitespace before its first character.
     private mutating func extendDocument(_ input: UnsafeRawBufferPointer) {
         var start = 0
-        if documentLength == 0 {
+        if documentLength == 0, isText {
+            documentOffset = offset
+        } else if documentLength == 0 {
             while start < input.count, unsafe input[start].isJSONWhitespace { start += 1 }
             if start < input.count { documentOffset = offset + UInt64(start) }
         }
@@ -237,7 +245,7 @@ package struct DocumentSplitter: Sendable {
     private mutating func endDocument(endsLine: Bool) {
         let start = current.documents.size
         var length = documentLength
-        if length <= maxDocumentSize + 1 {
+        if !isText, length <= maxDocumentSize + 1 {
             while length > 0, current.documents.bytes[start + length - 1].isJSONWhitespace {
                 length -= 1
             }
@@ -246,7 +254,7 @@ package struct DocumentSplitter: Sendable {
             reject(
                 IngestError.tooLarge,
                 "the document exceeds the limit of \(maxDocumentSize) bytes (max-value-size)")
-        } else if length > 0 {
+        } else if length > 0 || isText {
             current.documents.addDocument(length: length, line: line, ordinal: documentOffset)
         }
         let excess = current.documents.bytes.count - current.documents.size

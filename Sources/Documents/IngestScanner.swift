@@ -11,16 +11,21 @@ package struct IngestScanner {
     package private(set) var key: [UInt8]
     /// The length of the part that all keys share.
     private let sharedLength: Int
-    /// The name of the member that holds the key; nil if keys are generated.
+    /// The path of the member that holds the key; nil if keys are generated.
     private let field: [UInt8]?
+    private let isNested: Bool
+    private let isText: Bool
     private let bytes: [UInt8]
     private var tokenizer: JSONTokenizer
 
     package init(_ batch: IngestBatch) {
         switch batch.keys {
-        case .field(let name): (key, field) = (batch.prefix, name)
+        case .field(let name):
+            (key, field) = (batch.prefix, name.starts(with: "$.".utf8) ? Array(name[2...]) : name)
         case .generated(let stem): (key, field) = (batch.prefix + stem, nil)
         }
+        isNested = field?.contains(UInt8(ascii: ".")) == true
+        isText = field == nil && batch.isText
         (sharedLength, bytes) = (key.count, batch.documents.bytes)
         tokenizer = JSONTokenizer(
             batch.documents.bytes, maxDepth: Self.maxDepth, options: .loneSurrogates)
@@ -30,7 +35,7 @@ package struct IngestScanner {
     /// than once, the last one counts.
     package mutating func scan(_ document: DocumentBuffer.Entry) throws(IngestError) {
         key.removeLast(key.count - sharedLength)
-        if !scanOnFastPath(document.range) { try scanOnGeneralPath(document) }
+        if !isText, isNested || !scanOnFastPath(document.range) { try scanOnGeneralPath(document) }
         if field == nil { appendOrdinal(document.ordinal) }
     }
 
@@ -67,24 +72,35 @@ package struct IngestScanner {
             try tokenizer.finish()
             return (IngestError.notAnObject, "a document must be a JSON object")
         }
-        var hasField = false
-        while try tokenizer.nextMember() {
-            let isField = if let field { tokenizer.stringEquals(field) } else { false }
-            let value = try tokenizer.nextValue()
-            if isField {
-                hasField = true
-                key.removeLast(key.count - sharedLength)
-                if value == .string { key += tokenizer.string }
-                if value == .number { tokenizer.appendInteger(to: &key) }
-            }
-            try skipContent(of: value)
-        }
+        let hasField = try readMembers(field)
         try tokenizer.finish()
         guard let field, key.count == sharedLength else { return nil }
         let name = String(decoding: field, as: UTF8.self)
         return hasField
             ? (IngestError.invalidKey, "member '\(name)' must be a non-empty string or an integer")
             : (IngestError.missingKey, "the document has no member '\(name)'")
+    }
+
+    /// Reads the rest of an object, and returns whether it has a member at `path`. A dot in the
+    /// path separates two names or is part of one, because loggers write both forms.
+    private mutating func readMembers(_ path: [UInt8]?) throws(JSONError) -> Bool {
+        var hasField = false
+        while try tokenizer.nextMember() {
+            let isField = if let path { tokenizer.stringEquals(path) } else { false }
+            let parent: [UInt8]? = isNested ? tokenizer.string + [UInt8(ascii: ".")] : nil
+            let value = try tokenizer.nextValue()
+            if isField {
+                hasField = true
+                key.removeLast(key.count - sharedLength)
+                if value == .string { key += tokenizer.string }
+                if value == .number { tokenizer.appendInteger(to: &key) }
+            } else if value == .object, let path, let parent, path.starts(with: parent) {
+                if try readMembers(Array(path[parent.count...])) { hasField = true }
+                continue
+            }
+            try skipContent(of: value)
+        }
+        return hasField
     }
 
     private mutating func skipContent(of token: JSONTokenizer.Token) throws(JSONError) {

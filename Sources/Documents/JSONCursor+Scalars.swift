@@ -26,6 +26,29 @@ extension JSONCursor {
         return compared - other.count
     }
 
+    /// Appends the unescaped content of a string, whose position is given without its quotes.
+    func appendString(at range: Range<Int>, to output: inout [UInt8]) {
+        var position = range.lowerBound
+        while position < range.upperBound {
+            let first = byte(at: position)
+            position += 1
+            if first == UInt8(ascii: "\\") {
+                UTF8.encode(unescape(at: &position)) { output.append($0) }
+            } else {
+                output.append(first)
+            }
+        }
+    }
+
+    /// Appends the rest of a valid text without the whitespace between its tokens.
+    mutating func appendTokens(to output: inout [UInt8]) {
+        while peek() != 0 {
+            let (start, first) = (index, Unicode.Scalar(byte(at: index)))
+            if skip(first), first == "\"" { _ = skipRestOfString() }
+            for position in start..<index { output.append(byte(at: position)) }
+        }
+    }
+
     /// Reads the escape sequence that follows a backslash, or two that form a surrogate pair.
     private func unescape(at position: inout Int) -> Unicode.Scalar {
         guard let (first, length) = escape(at: position) else {

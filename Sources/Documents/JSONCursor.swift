@@ -1,3 +1,4 @@
+import CVectors
 import GrepvineDistCore
 
 /// A position in a JSON text, which checks the syntax that it moves past. It builds no tokens,
@@ -7,12 +8,17 @@ import GrepvineDistCore
 /// The text must outlive the cursor. The unsafe reads are in `byte(at:)` and `skipPlainCharacters`;
 /// both check the length first.
 @safe struct JSONCursor {
-    private let text: UnsafeRawBufferPointer
+    /// The text. A buffer pointer would compute its length for each byte.
+    private let base: UnsafeRawPointer?
+    private let count: Int
     private(set) var index = 0
     /// Whether the last string had an escape sequence.
     private(set) var hasEscape = false
 
-    init(_ text: UnsafeRawBufferPointer) { unsafe self.text = text }
+    init(_ text: UnsafeRawBufferPointer) {
+        unsafe base = text.baseAddress
+        count = text.count
+    }
 
     /// Moves past any whitespace and returns the next byte, or 0 at the end of the text.
     @inline(__always)
@@ -22,12 +28,13 @@ import GrepvineDistCore
     }
 
     /// Returns whether only whitespace is left.
-    mutating func finish() -> Bool { unsafe peek() == 0 && index == text.count }
+    mutating func finish() -> Bool { peek() == 0 && index == count }
 
     /// Moves past any whitespace, and past `character` if that follows.
     @inline(__always)
     mutating func skip(_ character: Unicode.Scalar) -> Bool {
-        take(character) || byte(at: index) <= 0x20 && skipWhitespace(before: character)
+        take(character)
+            || byte(at: index) <= 0x20 && outOfLine { $0.skipWhitespace(before: character) }
     }
 
     /// Reads a member's name and the colon. Returns the position of the name between its quotes.
@@ -40,6 +47,21 @@ import GrepvineDistCore
         return skip(":") ? unsafe Range(uncheckedBounds: (start, end)) : nil
     }
 
+    /// Moves past the members of an object whose names have no escape and none of the `lengths`, a
+    /// bit for each length modulo 64. Returns the next other name as `readName` does, or nil after
+    /// the last member. The syntax is invalid if the object's closing brace does not follow then.
+    @inline(__always)
+    mutating func readName(withOneOf lengths: UInt64, maxDepth: Int) -> Range<Int>? {
+        while let name = readName() {
+            let length = UInt64(truncatingIfNeeded: name.upperBound &- name.lowerBound)
+            if hasEscape || lengths &>> length & 1 == 1 { return name }
+            guard skipValue(maxDepth: maxDepth) else { break }
+            guard skip(",") else { return nil }
+        }
+        index = count
+        return nil
+    }
+
     /// Moves past a value whose containers are nested at most `maxDepth` deep.
     @inline(__always)
     mutating func skipValue(maxDepth: Int) -> Bool {
@@ -48,7 +70,17 @@ import GrepvineDistCore
         guard first == UInt8(ascii: "{") || first == UInt8(ascii: "[") else { return skipScalar() }
         index &+= 1
         return maxDepth > 0
-            && skipItems(ofObject: first == UInt8(ascii: "{"), maxDepth: maxDepth &- 1)
+            && outOfLine {
+                $0.skipItems(ofObject: first == UInt8(ascii: "{"), maxDepth: maxDepth &- 1)
+            }
+    }
+
+    /// Calls a function that is not inlined with a copy, so that this cursor can stay in registers.
+    @inline(__always)
+    mutating func outOfLine(_ body: (inout JSONCursor) -> Bool) -> Bool {
+        var copy = self
+        defer { (index, hasEscape) = (copy.index, copy.hasEscape) }
+        return body(&copy)
     }
 
     @inline(never)
@@ -63,6 +95,7 @@ import GrepvineDistCore
         return skip(close)
     }
 
+    @inline(__always)
     private mutating func skipScalar() -> Bool {
         switch byte(at: index) {
         case UInt8(ascii: "t"): return take("t") && take("r") && take("u") && take("e")
@@ -76,11 +109,13 @@ import GrepvineDistCore
         }
     }
 
+    @inline(__always)
     mutating func skipInteger() -> Bool {
         _ = take("-")
         return take("0") || skipDigits()
     }
 
+    @inline(__always)
     private mutating func skipDigits() -> Bool {
         var end = index
         while byte(at: end) &- UInt8(ascii: "0") < 10 { end &+= 1 }
@@ -93,7 +128,7 @@ import GrepvineDistCore
     mutating func skipRestOfString() -> Bool {
         hasEscape = false
         skipPlainCharacters()
-        return take("\"") || skipRestOfEscapedString()
+        return take("\"") || outOfLine { $0.skipRestOfEscapedString() }
     }
 
     @inline(never)
@@ -112,16 +147,22 @@ import GrepvineDistCore
     private mutating func skipPlainCharacters() {
         var end = index
         defer { index = end }
-        while unsafe end &+ 8 <= text.count {
-            let word = unsafe text.loadUnaligned(fromByteOffset: end, as: UInt64.self)
-            let special = word.littleEndian.specialBytesOfJSONString
-            guard special == 0 else {
-                end &+= special.trailingZeroBitCount >> 3
+        let last = count &- 16
+        guard last >= 0, let base = unsafe base else {
+            while UInt64(byte(at: end)).specialBytesOfJSONString & 0xff == 0 { end &+= 1 }
+            return
+        }
+        while end < last {
+            let lanes = unsafe UInt32(grepvine_lanes_of_json(base + end))
+            guard lanes == 0 else {
+                end &+= lanes.trailingZeroBitCount
                 return
             }
-            end &+= 8
+            end &+= 16
         }
-        while UInt64(byte(at: end)).specialBytesOfJSONString & 0xff == 0 { end &+= 1 }
+        // The final block overlaps the bytes before `end`. Bit 16 stands for the end of the text.
+        let lanes = unsafe Int(grepvine_lanes_of_json(base + last)) | 0x1_0000
+        end &+= (lanes &>> (end &- last)).trailingZeroBitCount
     }
 
     /// Decodes the bytes that follow a backslash to a UTF-16 code unit. Returns nil if they are not
@@ -162,7 +203,8 @@ import GrepvineDistCore
     /// Returns a byte of the text, or 0, which is valid nowhere in JSON, outside it.
     @inline(__always)
     func byte(at position: Int) -> UInt8 {
-        unsafe UInt(bitPattern: position) < UInt(bitPattern: text.count) ? text[position] : 0
+        guard UInt(bitPattern: position) < UInt(bitPattern: count) else { return 0 }
+        return unsafe base.unsafelyUnwrapped.load(fromByteOffset: position, as: UInt8.self)
     }
 }
 

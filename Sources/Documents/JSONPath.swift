@@ -41,6 +41,16 @@ package struct JSONPath: Sendable {
     /// The comparison to apply, or nil to test only that the path exists.
     package let condition: Condition?
 
+    /// Whether the path has only names and indexes (RFC 9535, section 2.3.5.1).
+    package var isSingular: Bool {
+        steps.allSatisfy { step in
+            switch step {
+            case .name, .index: true
+            case .child, .element, .descendant: false
+            }
+        }
+    }
+
     package struct Condition: Sendable {
         package let comparison: Comparison
         package let value: JSONScalar

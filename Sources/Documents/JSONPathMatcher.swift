@@ -20,7 +20,11 @@ package struct JSONPathMatcher: Sendable {
         /// The first byte of a JSON value of the compared type; `0` stands for any number.
         var type: UInt8 = 0
         var roundedNumber = 0.0
+        var path = 0
     }
+
+    /// The final states that still need values, and the offset of the last value with any state.
+    private typealias Progress = (pending: UInt64, lastEntered: Int)
 
     private var states: [State] = []
     private var texts: [UInt8] = []
@@ -34,16 +38,18 @@ package struct JSONPathMatcher: Sendable {
     private var onAnyIndex: UInt64 = 0
     /// The states before `..name`, which every child inherits.
     private var inherited: UInt64 = 0
+    /// A bit for the length of each name in a step, modulo 64.
+    private var nameLengths: UInt64 = 0
 
     package init() {}
 
-    /// Adds a path that must hold as well. Returns false if its states do not fit in the bit sets.
-    package mutating func add(_ path: JSONPath) -> Bool {
+    /// Adds a path. Returns false if its states do not fit in the bit sets.
+    package mutating func add(_ path: JSONPath, number: Int) -> Bool {
         guard states.count + path.steps.count < UInt64.bitWidth else { return false }
         initials |= 1 << states.count
         for step in path.steps { add(step) }
         finals |= 1 << states.count
-        var state = State(comparison: path.condition?.comparison)
+        var state = State(comparison: path.condition?.comparison, path: number)
         switch path.condition?.value {
         case nil: break
         case .null: state.type = UInt8(ascii: "n")
@@ -69,6 +75,7 @@ package struct JSONPathMatcher: Sendable {
         case .descendant(let name):
             (state.text, onName, inherited) = (store(name), onName | bit, inherited | bit)
         }
+        nameLengths |= 1 &<< UInt64(state.text.count)
         states.append(state)
     }
 
@@ -77,52 +84,75 @@ package struct JSONPathMatcher: Sendable {
         return texts.count - text.count..<texts.count
     }
 
-    /// Returns whether all paths hold. Reads the entire document, because one that is not valid
-    /// JSON never matches.
-    package func matches(_ document: UnsafeRawBufferPointer) -> Bool {
+    /// Calls `isLast` for each value that a path selects and that satisfies its condition, until it
+    /// returns true for that path. The rest of the document has not been checked at that time.
+    ///
+    /// - Returns: Nil if the document is not valid JSON, and otherwise the offset of the last value
+    ///   to which any step has led.
+    @inline(never)
+    package func walk(_ document: UnsafeRawBufferPointer, _ isLast: (JSONSelection) -> Bool) -> Int?
+    {
         var cursor = unsafe JSONCursor(document)
-        var pending = finals
-        return visitValue(&cursor, in: initials, maxDepth: Self.maxDepth, &pending) && pending == 0
-            && cursor.finish()
+        var progress: Progress = (finals, 0)
+        let isValid = visitValue(&cursor, in: initials, maxDepth: Self.maxDepth, &progress, isLast)
+        return isValid && cursor.finish() ? progress.lastEntered : nil
     }
 
-    /// Reads a value that the states `set` lead to, and removes the paths that hold from `pending`,
-    /// a set of final states. Returns false if the syntax is invalid.
+    /// Reads a value that the states `set` lead to. Returns false if the syntax is invalid.
     @inline(__always)
     private func visitValue(
-        _ cursor: inout JSONCursor, in set: UInt64, maxDepth: Int, _ pending: inout UInt64
+        _ cursor: inout JSONCursor, in set: UInt64, maxDepth: Int, _ progress: inout Progress,
+        _ isLast: (JSONSelection) -> Bool
     ) -> Bool {
-        guard set != 0, pending != 0 else { return cursor.skipValue(maxDepth: maxDepth) }
+        guard set != 0, progress.pending != 0 else { return cursor.skipValue(maxDepth: maxDepth) }
         let first = cursor.peek()
         let start = cursor.index
+        progress.lastEntered = start
         let isContainer = first == UInt8(ascii: "{") || first == UInt8(ascii: "[")
         let isValid =
             isContainer && maxDepth > 0
-            ? visitItems(&cursor, of: set, maxDepth: maxDepth - 1, &pending)
+            ? cursor.outOfLine {
+                visitItems(&$0, of: set, maxDepth: maxDepth - 1, &progress, isLast)
+            }
             : cursor.skipValue(maxDepth: maxDepth)
         guard isValid else { return false }
-        pending &= ~filter(set & pending) { holds($0, first, start..<cursor.index, cursor) }
+        let finished = filter(set & progress.pending) { state in
+            let value = JSONSelection(
+                path: state.path, range: start..<cursor.index, first: first,
+                hasEscape: cursor.hasEscape)
+            return holds(state, first, value.range, cursor) && isLast(value)
+        }
+        progress.pending &= ~finished
         return true
     }
 
+    @inline(never)
     private func visitItems(
-        _ cursor: inout JSONCursor, of set: UInt64, maxDepth: Int, _ pending: inout UInt64
+        _ outer: inout JSONCursor, of set: UInt64, maxDepth: Int, _ progress: inout Progress,
+        _ isLast: (JSONSelection) -> Bool
     ) -> Bool {
+        var cursor = outer
+        defer { outer = cursor }
         let isObject = !cursor.skip("[") && cursor.skip("{")
         let close: Unicode.Scalar = isObject ? "}" : "]"
         if cursor.skip(close) { return true }
+        let lengths = set & (onAnyName | inherited) == 0 ? nameLengths : .max
         var index = 0
         repeat {
             let advancing: UInt64
             if isObject {
-                guard let name = cursor.readName() else { return false }
+                guard let name = cursor.readName(withOneOf: lengths, maxDepth: maxDepth) else {
+                    break
+                }
                 advancing = set & onAnyName | filter(set & onName) { isName(name, cursor, of: $0) }
             } else {
                 advancing = set & onAnyIndex | filter(set & onIndex) { $0.index == index }
                 index += 1
             }
             let next = advancing << 1 | set & inherited
-            guard visitValue(&cursor, in: next, maxDepth: maxDepth, &pending) else { return false }
+            guard visitValue(&cursor, in: next, maxDepth: maxDepth, &progress, isLast) else {
+                return false
+            }
         } while cursor.skip(",")
         return cursor.skip(close)
     }
@@ -156,7 +186,7 @@ package struct JSONPathMatcher: Sendable {
                 ? comparison.holds(cursor.exactNumber(at: range), numbers[state.index])
                 : comparison.holds(number, state.roundedNumber)
         }
-        guard first == UInt8(ascii: "\"") else { return comparison == .equal }
+        guard first == UInt8(ascii: "\"") else { return comparison.holds(0, 0) }
         return comparison.holds(
             compare(range.lowerBound + 1..<range.upperBound - 1, cursor, with: state), 0)
     }
@@ -164,8 +194,10 @@ package struct JSONPathMatcher: Sendable {
     /// Returns whether the member name that was just read is the one that a state waits for.
     @inline(__always)
     private func isName(_ name: Range<Int>, _ cursor: JSONCursor, of state: State) -> Bool {
-        (name.count == state.text.count || cursor.hasEscape)
-            && compare(name, cursor, with: state) == 0
+        if cursor.hasEscape { return compare(name, cursor, with: state) == 0 }
+        let shift = name.lowerBound &- state.text.lowerBound
+        return name.upperBound &- state.text.upperBound == shift
+            && state.text.allSatisfy { texts[$0] == cursor.byte(at: $0 &+ shift) }
     }
 
     private func compare(_ string: Range<Int>, _ cursor: JSONCursor, with state: State) -> Int {

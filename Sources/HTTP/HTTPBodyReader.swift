@@ -1,3 +1,4 @@
+import GrepvineCompression
 import GrepvineDistCore
 import GrepvineTransport
 
@@ -15,7 +16,7 @@ struct HTTPBodyReader {
     private static let maxDiscardedSize = 256 << 10
 
     private var decoder: HTTPBodyDecoder
-    private var gzip: GzipDecoder?
+    private var compression: StreamDecoder?
     private var encodedSize = 0
     private var decodedSize = 0
     /// The number of input bytes from which the latest step was decoded.
@@ -25,20 +26,21 @@ struct HTTPBodyReader {
 
     /// Whether the last byte of the body has been consumed.
     var isComplete: Bool { decoder.isComplete }
+    var heldBytes: Int { compression?.heldBytes ?? 0 }
     /// Whether the rest of the body is known to be small enough for `discard`.
     var canDiscard: Bool { decoder.remainingLength.map { $0 <= Self.maxDiscardedSize } ?? false }
 
     mutating func setEncoding(of request: HTTPRequest) throws(HTTPProblem) {
         let codings = request.list("content-encoding").filter { !$0.isEmpty && $0 != "identity" }
         guard !codings.isEmpty else { return }
-        guard codings == ["gzip"] || codings == ["x-gzip"] else {
-            let names = codings.joined(separator: ", ").prefix(64)
+        let name = codings.joined(separator: ", ")
+        guard let coding = StreamDecoder.Coding(rawValue: name == "x-gzip" ? "gzip" : name) else {
             throw HTTPProblem(
                 415, "unsupported-media-type",
-                "content encoding is \(names), it must be gzip",
-                headers: [HTTPHeader("accept-encoding", "gzip")])
+                "content encoding is \(name.prefix(64)), it must be gzip, deflate or zstd",
+                headers: [HTTPHeader("accept-encoding", "gzip, deflate, zstd")])
         }
-        gzip = GzipDecoder()
+        compression = StreamDecoder(coding)
     }
 
     /// Refuses a body by its Content-Length, before the client sends it.
@@ -56,11 +58,19 @@ struct HTTPBodyReader {
             let content = try decoder.content(in: &input)
             bytes = UnsafeRawBufferPointer(rebasing: content.prefix(Self.sliceSize))
             pending = bytes.count
-            if let gzip { (pending, bytes) = try gzip.decode(bytes) }
+            if let compression {
+                guard let step = compression.decode(bytes) else {
+                    let note = compression.coding == .zstd ? " with a window of up to 8 MiB" : ""
+                    throw HTTPError(
+                        400, "the body is not valid \(compression.coding.rawValue) data\(note)")
+                }
+                (pending, bytes) = step
+            }
             if pending == 0, bytes.isEmpty {
                 guard decoder.isComplete else { return .needsInput }
-                try gzip?.finish()
-                return .end
+                guard let compression, !compression.isComplete else { return .end }
+                throw HTTPError(
+                    400, "the \(compression.coding.rawValue) data of the body is truncated")
             }
         } catch {
             throw HTTPProblem(error)
@@ -68,7 +78,7 @@ struct HTTPBodyReader {
         encodedSize += pending
         decodedSize += bytes.count
         guard decodedSize <= limit, !exceeds(limit, encodedSize: encodedSize) else {
-            let body = gzip == nil ? "body" : "decompressed body"
+            let body = compression == nil ? "body" : "decompressed body"
             throw HTTPProblem(Failure(.tooLarge, "the \(body) exceeds the limit of \(limit) bytes"))
         }
         return .bytes(bytes)
@@ -84,8 +94,8 @@ struct HTTPBodyReader {
         decoder.consume(min(input.count, decoder.remainingLength ?? 0), of: &input)
     }
 
-    /// Applies the limit to the bytes as sent. Gzip makes incompressible data slightly larger.
+    /// Applies the limit to the bytes as sent. Incompressible data grows slightly.
     private func exceeds(_ limit: Int, encodedSize: Int) -> Bool {
-        gzip == nil ? encodedSize > limit : encodedSize - 1024 - limit / 100 > limit
+        compression == nil ? encodedSize > limit : encodedSize - 1024 - limit / 100 > limit
     }
 }

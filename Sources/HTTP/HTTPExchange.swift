@@ -46,7 +46,7 @@ final class HTTPExchange {
     var isFeed: Bool { handler?.isFeed == true }
     var memory: SessionMemory {
         SessionMemory(
-            requests: call.bodyBytes, replies: handler?.heldBytes ?? 0,
+            requests: call.bodyBytes + body.heldBytes, replies: handler?.heldBytes ?? 0,
             shared: handler?.sharedBytes ?? 0)
     }
     /// Whether no further response will be written.

@@ -24,8 +24,8 @@ package struct ChangeJSONLinesEncoder {
     private static let sliceSize = 48 << 10
 
     /// - Parameter output: The output mode of the followed grep, if there is one.
-    package init(_ output: GrepQuery.Output = .lines) {
-        hits = GrepJSONLinesEncoder(output, includesVersions: true)
+    package init(_ output: GrepQuery.Output = .lines, includesTimes: Bool = false) {
+        hits = GrepJSONLinesEncoder(output, includesVersions: true, includesTimes: includesTimes)
     }
 
     /// Returns the records of one event, each with its line feed. Only a hit can have several.

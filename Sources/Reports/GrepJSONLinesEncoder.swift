@@ -12,12 +12,19 @@ package struct GrepJSONLinesEncoder {
     private let output: GrepQuery.Output
     /// Whether each record has the version of its document, as in a followed grep.
     private let includesVersions: Bool
+    private let includesTimes: Bool
+    /// The grouping of the query, whose counts precede the summary.
+    package var grouping: GrepGrouping?
+    /// The counts that have not been written, and the memory of all counts.
+    private var counts: ArraySlice<GrepCount> = []
+    private var countBytes = 0
     private var hits = HitList()
     private var nextHit = 0
     /// The offset of the next line in the lines of that hit.
     private var nextLine = 0
     /// The encoded version of that hit; empty without `includesVersions`.
     private var versionMember: [UInt8] = []
+    private var timeMember: [UInt8] = []
     /// The encodings of that hit, and their member in its records.
     private var encodings: GrepEncodings = []
     private var encodingsMember: [UInt8] = []
@@ -28,14 +35,19 @@ package struct GrepJSONLinesEncoder {
     /// True once the summary has been written.
     package private(set) var isFinished = false
 
-    package init(_ output: GrepQuery.Output, includesVersions: Bool = false) {
+    package init(
+        _ output: GrepQuery.Output, includesVersions: Bool = false, includesTimes: Bool = false
+    ) {
         (self.output, self.includesVersions) = (output, includesVersions)
+        self.includesTimes = includesTimes
     }
 
     /// Starts the next batch. The previous batch must have been written completely.
     package mutating func startBatch(_ batch: GrepBatch, elapsed: Duration) {
         (hits, nextHit, nextLine) = (batch.hits, 0, 0)
         (summary, self.elapsed) = (batch.summary, elapsed)
+        counts = ArraySlice(summary?.counts ?? [])
+        countBytes = counts.reduce(0) { $0 + $1.value.count + 48 }
         documents += hits.count
         matchingLines &+= hits.entries.reduce(0) { $0 &+ $1.totals.matchingLines }
     }
@@ -46,10 +58,10 @@ package struct GrepJSONLinesEncoder {
     package var hasMore: Bool { nextHit < hits.count || (summary != nil && !isFinished) }
 
     /// The approximate size of the current batch, in bytes.
-    package var batchSize: Int { hits.size }
+    package var batchSize: Int { hits.size + countBytes }
 
     /// The memory of the current batch, which is freed once it has been written.
-    package var heldBytes: Int { hits.memory }
+    package var heldBytes: Int { hits.memory + countBytes }
 
     /// Appends records until `buffer` holds `limit` bytes or the current batch is exhausted.
     package mutating func append(to buffer: inout IOBuffer, upTo limit: Int) {
@@ -59,6 +71,9 @@ package struct GrepJSONLinesEncoder {
                 let hit = hits.entries[nextHit]
                 let key = hit.key(in: bytes)
                 if includesVersions { versionMember = Array(#","version":"\#(hit.version)""#.utf8) }
+                if includesTimes {
+                    timeMember = Array(#","time":"\#(hit.version.clock.wall.rfc3339)""#.utf8)
+                }
                 if hit.totals.encodings != encodings { setEncodings(hit.totals.encodings) }
                 switch output {
                 case .lines:
@@ -80,7 +95,16 @@ package struct GrepJSONLinesEncoder {
         }
         guard nextHit == hits.count else { return }
         (self.hits, nextHit) = (HitList(), 0)
-        appendSummary(to: &buffer)
+        while buffer.count < limit, let group = counts.popFirst() {
+            var record: [UInt8] = []
+            JSONWriter.appendLine(to: &record) { json in
+                json.member("type", grouping == .total ? "total" : "group")
+                if grouping != .total { json.member("value", orBase64: "value_bytes", group.value) }
+                json.member("count", group.count)
+            }
+            buffer.append(record)
+        }
+        if counts.isEmpty { appendSummary(to: &buffer) }
     }
 
     private mutating func setEncodings(_ new: GrepEncodings) {
@@ -135,6 +159,7 @@ package struct GrepJSONLinesEncoder {
     private func append(key: UnsafeRawBufferPointer, to buffer: inout IOBuffer) {
         Self.append(key, as: #","key":""#, orBase64: #","key_bytes":""#, to: &buffer)
         if includesVersions { buffer.append(versionMember) }
+        if includesTimes { buffer.append(timeMember) }
         if !encodings.isEmpty { buffer.append(encodingsMember) }
     }
 
@@ -175,6 +200,7 @@ package struct GrepJSONLinesEncoder {
             json.member("documents_searched", summary.documentsSearched)
             json.member("bytes_searched", summary.bytesSearched)
             json.member("unreadable_values", summary.unreadableValues)
+            if grouping != nil { json.member("ungrouped", summary.ungrouped) }
             json.member("elapsed_ms", elapsed.wholeMilliseconds)
         }
         buffer.append(bytes)

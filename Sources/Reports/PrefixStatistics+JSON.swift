@@ -30,6 +30,30 @@ extension PrefixStatistics {
     }
 }
 
+extension GrepvineTop {
+    /// The output of `grepvine top --json` and `/v1/top`.
+    package var json: String {
+        JSONWriter.line { json in
+            json.member("complete", isComplete)
+            json.objects("hot", of: hot) { json, row in
+                json.member("key", orBase64: "key_bytes", row.key.bytes)
+                json.member("requests_per_second", row.requestsPerSecond)
+                json.member("share", row.share)
+            }
+            json.objects("largest", of: largest) { json, row in
+                json.member("key", orBase64: "key_bytes", row.key.bytes)
+                json.member("type", row.contentType.recordName)
+                json.member("bytes", row.bytes)
+            }
+            json.objects("prefixes", of: prefixes) { json, row in
+                json.member("prefix", orBase64: "prefix_bytes", row.prefix.bytes)
+                json.member("keys", row.keys)
+                json.member("bytes", row.bytes)
+            }
+        }
+    }
+}
+
 extension PrefixStatistics.Totals {
     fileprivate func writeMembers(to json: inout JSONWriter) {
         json.member("keys", keys)

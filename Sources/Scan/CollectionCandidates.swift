@@ -18,12 +18,9 @@ struct CollectionCandidates {
     }
 
     /// Returns the root of each of those collections that is in the search's scope, in key order.
-    mutating func takeRoots(
-        _ task: SearchTask, _ selector: DocumentSelector, _ locator: inout RecordLocator
-    ) -> [RecordView] {
+    mutating func takeRoots(in scope: SearchScope, _ locator: inout RecordLocator) -> [RecordView] {
         defer { collectionKeys = [] }
-        return collectionKeys.sorted().compactMap { locator.find($0) }
-            .filter { task.isInScope($0, selector) }
+        return collectionKeys.sorted().compactMap { locator.find($0) }.filter(scope.contains)
     }
 }
 

@@ -46,20 +46,22 @@ struct CollectionSearch {
     /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
     mutating func run(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<Key>?,
-        into hits: inout HitList
+        into hits: inout HitList,
+        didSelect: (DecodedElements.Element, DecodedElements) -> Void = { _, _ in }
     ) -> Bool {
-        let limit = matcher.maxHits(after: position)
+        let passes = meetsConditions(&matcher, &locator)
+        let limit = passes ? matcher.maxHits(after: position) : 0
         let resumeLine = position?.line ?? 0
         for index in reader.parts.indices where hit.matchingLines < limit {
             let part = reader.parts[index]
             if part.lines.upperBound - 1 <= resumeLine { continue }
             if let chunk = part.chunk, candidates?.contains(chunk) == false { continue }
             guard let decoded = decode(index, &matcher, &locator) else { return false }
-            select(from: decoded, of: part, upTo: limit, &matcher)
+            select(from: decoded, of: part, upTo: limit, &matcher, didSelect)
             if selectedBytes > Self.maxSelectedBytes { break }
         }
         if query.output == .keysWithoutMatch {
-            let passesFilter = hasElements || query.filter.jsonPath == nil
+            let passesFilter = passes && (hasElements || query.filter.jsonPath == nil)
             hit.matchingLines =
                 hit.matchingLines == 0 && passesFilter && !hit.encodings.isUnreadable ? 1 : 0
         }
@@ -113,7 +115,8 @@ struct CollectionSearch {
 
     private mutating func select(
         from decoded: DecodedElements, of part: CollectionReader.Part, upTo limit: Int,
-        _ matcher: inout LineMatcher
+        _ matcher: inout LineMatcher,
+        _ didSelect: (DecodedElements.Element, DecodedElements) -> Void
     ) {
         hasElements = hasElements || !decoded.elements.isEmpty
         let offsets = matcher.matchingLineOffsets(in: decoded.text)
@@ -131,6 +134,7 @@ struct CollectionSearch {
             guard selects(isMatch: found?.isMatch ?? (next > first), encodings) else { continue }
             hit.encodings.formUnion(encodings)
             hit.matchingLines += 1
+            didSelect(element, decoded)
             if query.output == .lines {
                 selected.append(number)
                 selectedBytes +=
@@ -140,6 +144,42 @@ struct CollectionSearch {
                 hit.matches += max(1, matcher.matchRanges(in: lines).count)
             }
         }
+    }
+
+    /// Returns whether the entire collection passes the required and excluded patterns. If that
+    /// depends on an unreadable element, it does not pass, and the hit reports the failure.
+    private mutating func meetsConditions(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    ) -> Bool {
+        var missing = Array(query.filter.required.indices)
+        let excluded = missing.count..<missing.count + query.filter.excluded.count
+        if missing.isEmpty, excluded.isEmpty { return true }
+        var failures: GrepEncodings = []
+        func admits(_ matches: (inout LineMatcher) -> Bool) -> Bool {
+            for index in missing where matcher.withCondition(index, matches) {
+                missing.removeAll { $0 == index }
+            }
+            for index in excluded where matcher.withCondition(index, matches) { return false }
+            return !matcher.pollStop()
+        }
+        for index in reader.parts.indices {
+            guard let text = reader.text(index, &locator) else { return false }
+            if missing.isEmpty, excluded.isEmpty { continue }
+            let decoded = DecodedElements(text, of: reader.type, at: time)
+            let isAdmitted = decoded.text.withUnsafeBytes { lines in
+                admits { $0.matchesAnySpelling(of: lines) }
+            }
+            guard isAdmitted else { return false }
+            let forms = text.withUnsafeBytes(ValueForms.init(ofStoredElements:))
+            for element in decoded.elements where forms == .encoded && query.decodesValues {
+                guard let value = decoded.decodedValue(of: element) else { continue }
+                failures.formUnion(value.failures)
+                guard admits({ $0.text(of: value).isMatch }) else { return false }
+            }
+        }
+        if missing.isEmpty, failures.isEmpty || excluded.isEmpty { return true }
+        hit.encodings.formUnion(failures)
+        return false
     }
 
     private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {

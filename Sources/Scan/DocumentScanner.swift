@@ -18,8 +18,14 @@ struct MatchedDocument {
 /// matched here: the scanner only rules them and their chunks out.
 struct DocumentScanner {
     let task: SearchTask
-    let selector: DocumentSelector
+    let scope: SearchScope
+    let order: MatchOrder
     var matcher: LineMatcher
+    var counter: HitCounter
+    /// The size of the counter's table at which the scan is interrupted.
+    var maxTableBytes = Int.max
+    /// Whether plain strings are counted as they are found, and yield no match.
+    private let countsInPlace: Bool
     /// A fast scanner for bytes that every matching element contains, or nil if collections have to
     /// be decoded first.
     private var elementPrefilter: RegionPrefilter?
@@ -50,8 +56,9 @@ struct DocumentScanner {
     private let maxBytes: UInt64
     private let maxLines: Int
     private var bytesUntilPoll = Self.pollInterval
-    /// The first values that were searched. Nil once the matcher has adapted to them.
-    private var sample: ByteSample? = ByteSample()
+    /// The first values that were searched, until the matcher has adapted to them.
+    private var sample = ByteSample()
+    private var isSampling: Bool
 
     /// The number of bytes visited between checks of the deadline.
     private static let pollInterval = 128 << 10
@@ -60,11 +67,14 @@ struct DocumentScanner {
 
     init(_ task: SearchTask) throws(PatternError) {
         self.task = task
-        selector = DocumentSelector(task.query)
+        scope = SearchScope(task)
+        let counter = try HitCounter(task.query, seed: task.hashSeed)
+        (order, self.counter) = (MatchOrder(task.query), counter)
         matcher = try LineMatcher(task.query, maxHitBytes: HitList.maxHitBytes)
         requiresMatchingLine = task.query.requiresMatchingLine
-        countsChunksWhenSearched = task.query.limit != nil || !requiresMatchingLine
-        hasFilter = task.query.filter.jsonPath != nil
+        countsChunksWhenSearched =
+            task.query.limit != nil || !requiresMatchingLine || !task.query.filter.patterns.isEmpty
+        hasFilter = task.query.filter.examinesContent
         (decodesValues, target) = (task.query.decodesValues, task.query.target)
         ignoresValues =
             task.query.target == .keys
@@ -73,9 +83,15 @@ struct DocumentScanner {
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
         ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
         elementPrefilter = matcher.elementPrefilter
+        isSampling = !task.query.selectsEveryDocument
         locator = RecordLocator(task.snapshot)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
-        maxLines = task.query.output == .lineCounts ? task.query.limitPerDocument ?? .max : 1
+        let output = task.query.output
+        countsInPlace =
+            task.query.sumsAtOwners && task.query.binary == .text
+            && [.lineCounts, .keys].contains(output)
+        maxLines =
+            output == .lineCounts && !counter.readsValues ? task.query.limitPerDocument ?? .max : 1
     }
 
     /// Returns false once the search has scanned its maximum number of bytes.
@@ -94,15 +110,17 @@ struct DocumentScanner {
         bytesUntilPoll -= bytes
         guard bytesUntilPoll <= 0 else { return false }
         bytesUntilPoll = Self.pollInterval
-        return poll()
+        return poll() || isTableFull
     }
+
+    var isTableFull: Bool { mutating get { counter.table.memory > maxTableBytes } }
 
     /// Returns whether the search covers a live record. The value is not read.
     @inline(__always)
     mutating func covers(_ record: RecordView, of segment: borrowing SegmentSnapshot) -> Bool {
         if segment.isCold, record.isCorruptSentinel { corruptScannedSegment = segment.serial }
-        guard record.contentType == .chunk else { return task.isInScope(record, selector) }
-        return seeksChunks && coversChunk(record)
+        return seeksChunks && record.contentType == .chunk
+            ? coversChunk(record) : scope.contains(record)
     }
 
     /// Returns whether a chunk belongs to a collection in the search's partitions, prefix and
@@ -145,7 +163,7 @@ struct DocumentScanner {
             return MatchedDocument(record: record, lineCount: 1, forms: forms)
         }
         if forms == .encoded { return nil }
-        if sample != nil { learn(from: value) }
+        if isSampling { learn(from: value) }
         guard requiresMatchingLine else {
             return matcher.hasMatch(in: value.bytes)
                 ? MatchedDocument(record: record, lineCount: 1) : nil
@@ -156,7 +174,9 @@ struct DocumentScanner {
             }
         guard lineCount > 0, !hasFilter || matcher.passesFilter(value.bytes)
         else { return nil }
-        return MatchedDocument(record: record, lineCount: lineCount)
+        guard countsInPlace else { return MatchedDocument(record: record, lineCount: lineCount) }
+        counter.add(record, value: value, count: lineCount)
+        return nil
     }
 
     private mutating func probe(_ record: RecordView) -> ValueForms {
@@ -235,15 +255,10 @@ struct DocumentScanner {
 
     /// Samples a value, and lets the matcher choose its literals once enough has been searched.
     private mutating func learn(from value: UnsafeRawBufferPointer) {
-        guard !task.query.selectsEveryDocument else {
-            sample = nil
-            return
-        }
-        sample?.add(value)
-        guard work.scannedBytes >= Self.bytesBeforeAdapting, sample?.isFull == true,
-            let sample = sample.take()
-        else { return }
+        sample.add(value)
+        guard work.scannedBytes >= Self.bytesBeforeAdapting, sample.isFull else { return }
         matcher.adapt(to: sample)
+        (sample, isSampling) = (ByteSample(), false)
     }
 
     @inline(__always)
@@ -259,7 +274,7 @@ struct DocumentScanner {
     /// after every chunk has been inspected.
     mutating func takeRoots() -> [MatchedDocument] {
         seeksChunks = false
-        return collections.takeRoots(task, selector, &locator).map {
+        return collections.takeRoots(in: scope, &locator).map {
             MatchedDocument(record: $0, lineCount: 1)
         }
     }
@@ -287,9 +302,13 @@ struct DocumentScanner {
             return true
         }
         guard let reader = CollectionReader(record, &locator) else { return false }
-        var search = CollectionSearch(reader, task.query, at: task.time, after: task.position)
+        var search = CollectionSearch(
+            reader, task.query, at: task.time, after: task.position(for: record))
         let isHit = search.run(
-            &matcher, &locator, candidates: wasScanned ? collections.chunks : nil, into: &hits)
+            &matcher, &locator, candidates: wasScanned ? collections.chunks : nil, into: &hits
+        ) { counter.add($0, of: $1, reader.type) }
+        // Elements without a hit must not be sent with the next document.
+        if !isHit, task.query.consistency == .quorum { counter.table.removeAll() }
         if !wasScanned || countsChunksWhenSearched {
             work.scannedBytes += UInt64(search.reader.chunkBytes)
         }

@@ -9,6 +9,8 @@ struct IndexScan {
     private let candidates: TrigramPlan.Candidates
     /// The ranges of the document table that are still to be visited, the next one last.
     private var ranges: [Range<Int>]
+    /// The offsets outside of which no record has a time that the search covers.
+    private let offsets: Range<Int>
     private var window: [IndexedDocument] = []
     private var position = 0
     private var isWindowOpen = false
@@ -22,9 +24,9 @@ struct IndexScan {
 
     init(
         _ index: TrigramIndexView, of segment: SegmentSnapshot, _ plan: TrigramPlan?,
-        _ task: SearchTask
+        _ task: SearchTask, offsets: Range<Int>
     ) {
-        self.index = index
+        (self.index, self.offsets) = (index, offsets)
         let ranges = Self.ranges(in: index, of: segment, task)
         candidates =
             plan?.candidates(among: ranges, in: index)
@@ -41,7 +43,8 @@ struct IndexScan {
         in index: TrigramIndexView, of segment: SegmentSnapshot, _ task: SearchTask
     ) -> [Range<Int>] {
         let prefix = task.query.keyPrefix
-        let bounds = [prefix, task.after?.bytes ?? [], task.position?.key.bytes ?? []]
+        let starts = task.query.order == .key ? [task.after, task.position] : []
+        let bounds = [prefix] + starts.compactMap { $0?.key.bytes }
         let first = bounds.max { $0.lexicographicallyPrecedes($1) } ?? []
         let keys = index.positions(withPrefix: prefix, from: first, in: segment)
         guard task.hasCollections else { return [keys] }
@@ -54,6 +57,9 @@ struct IndexScan {
     }
 
     var isFinished: Bool { ranges.isEmpty && !isWindowOpen }
+
+    /// Whether the index rules out all but a sixteenth of the blocks.
+    var isSelective: Bool { candidates.blocks.count <= index.blockCount / 16 }
 
     /// Appends the matches of the next window in key order. Returns false if it was interrupted,
     /// in which case the next call continues that window.
@@ -79,7 +85,7 @@ struct IndexScan {
         if segment.isCold {
             // The window may list the entire segment, and the scan lives as long as the search.
             window = []
-            matches.sortByKey(poll)
+            if scanner.order.isByKey { scanner.order.sort(&matches, poll) }
         }
         return true
     }
@@ -94,6 +100,9 @@ struct IndexScan {
             index.takeDocuments(
                 from: &range, among: candidates.blocks, in: partitions, limit: windowSize,
                 into: &window)
+            if offsets.count < segment.tail {
+                window.removeAll { [offsets] in !offsets.contains(Int($0.offset)) }
+            }
             if !range.isEmpty { ranges.append(range) }
         }
         // A file is read in its own order, and in few passes.
@@ -161,17 +170,5 @@ extension TrigramIndexView {
             $0.lexicographicallyPrecedes(prefix) || $0.starts(with: prefix)
         }
         return start..<max(start, end)
-    }
-}
-
-extension [MatchedDocument] {
-    /// Sorts by key. That can take long, so `poll` is called every 4,096 comparisons.
-    mutating func sortByKey(_ poll: () -> Bool) {
-        var comparisons = 0
-        sort {
-            comparisons += 1
-            if comparisons % 4096 == 0 { _ = poll() }
-            return $0.record.precedes($1.record)
-        }
     }
 }

@@ -2,13 +2,13 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// The scan of the part of a segment that no index covers. It reads every record's header in log
+/// The scan of a part of a segment without use of an index. It reads every record's header in log
 /// order, and searches only the values in the search's partitions and key range.
 ///
 /// A search with a limit needs only the matches with the lowest keys. Once the scan has enough of
 /// them, it skips the values of higher keys, and makes another pass if they are needed after all.
 struct LogScan {
-    private let start: Int
+    private let offsets: Range<Int>
     private var offset: Int
     /// The number of matches that a pass must return, if that many exist.
     private var wanted: Int
@@ -23,19 +23,19 @@ struct LogScan {
     /// How far ahead of the scan the processor loads headers, in bytes.
     private static let prefetchDistance = 2 << 10
 
-    init(from start: Int, limit: Int?) {
-        (self.start, offset) = (start, start)
+    init(_ offsets: Range<Int>, limit: Int?) {
+        (self.offsets, offset) = (offsets, offsets.lowerBound)
         wanted = max(Self.minWanted, min(limit ?? .max, 1 << 32) + 1)
     }
 
-    /// Appends the matches of the next pass and sorts them by key. Returns false if it was
+    /// Appends the matches of the next pass and sorts them. Returns false if it was
     /// interrupted, in which case the next call continues that pass.
     mutating func advance(
         _ matches: inout [MatchedDocument], in segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
-        let memo = scanner.decodesValues && offset < segment.tail ? segment.makeMemo() : nil
-        while offset < segment.tail {
+        let memo = scanner.decodesValues ? segment.makeMemo() : nil
+        while offset < offsets.upperBound {
             let start = offset
             segment.prefetch(at: offset + Self.prefetchDistance, lines: 4)
             let record = segment.record(at: offset)
@@ -54,13 +54,13 @@ struct LogScan {
                     memo?.store(probed.rawValue + 1, at: start)
                 }
                 if scanner.hasEnded { return false }
-                if let match { add(match, to: &matches, poll) }
+                if let match { add(match, to: &matches, scanner.order, poll) }
             }
             if scanner.isInterrupted(after: record.originalSize, poll) { return false }
         }
-        matches.sortByKey(poll)
+        scanner.order.sort(&matches, poll)
         isFinished = upperBound == nil
-        (offset, lowerBound, upperBound) = (start, upperBound, nil)
+        (offset, lowerBound, upperBound) = (offsets.lowerBound, upperBound, nil)
         wanted = min(wanted * Self.growthPerPass, 1 << 32)
         return true
     }
@@ -72,11 +72,12 @@ struct LogScan {
     }
 
     private mutating func add(
-        _ match: MatchedDocument, to matches: inout [MatchedDocument], _ poll: () -> Bool
+        _ match: MatchedDocument, to matches: inout [MatchedDocument], _ order: MatchOrder,
+        _ poll: () -> Bool
     ) {
         matches.append(match)
         guard matches.count == 2 * wanted else { return }
-        matches.sortByKey(poll)
+        order.sort(&matches, poll)
         matches.removeLast(wanted)
         upperBound = matches.last?.record
     }

@@ -2,14 +2,23 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// Produces the matching documents of a snapshot in key order, by merging one sorted run for each
-/// `IndexScan` and `LogScan`. A run is scanned only as far as its next match is needed.
+/// Produces the matching documents of a snapshot in the query's order, by merging one sorted run
+/// for each `IndexScan` and `LogScan`. A run is created only when its part of the snapshot may hold
+/// the next match, and is scanned only as far as that match.
 struct MatchIterator {
     enum Step {
         case match(MatchedDocument)
         /// The scan was interrupted, and the next call continues it.
         case interrupted
         case end
+    }
+
+    /// A segment, or a range of it that is read without an index.
+    private struct Part {
+        let segment: Int
+        /// No match in the part has a lower rank.
+        let rank: UInt64
+        var offsets: Range<Int>?
     }
 
     private struct Run {
@@ -32,8 +41,17 @@ struct MatchIterator {
                 matches.removeAll(keepingCapacity: indexScan != nil)
                 next = 0
             }
-            return indexScan?.advance(&matches, in: segment, &scanner, poll) != false
-                && logScan?.advance(&matches, in: segment, &scanner, poll) != false
+            if let isDone = logScan?.advance(&matches, in: segment, &scanner, poll) {
+                return isDone
+            }
+            // An index lists keys, so an order by time needs all of its candidates.
+            repeat {
+                if indexScan?.advance(&matches, in: segment, &scanner, poll) == false {
+                    return false
+                }
+            } while scanner.order.isByTime && !isFinished
+            if scanner.order.isByTime { scanner.order.sort(&matches, poll) }
+            return true
         }
     }
 
@@ -43,21 +61,48 @@ struct MatchIterator {
     /// otherwise tell one user about the values of another.
     private let scansInLogOrder: Bool
     private var runs: [Run] = []
-    /// The number of segments for which runs have been created.
-    private var segmentCount = 0
-    /// The runs that must be scanned before the lowest key is known, the next one last.
+    private let order: MatchOrder
+    /// The parts for which no run has been created, the lowest rank last.
+    private var parts: [Part] = []
+    /// The runs that must be scanned before the next match is known, the next one last.
     private var pending: [Int] = []
-    /// A binary min-heap of the other runs that have matches left, by the key of the next one.
+    /// A binary min-heap of the other runs that have matches left, by the next one.
     private var heap: [(record: RecordView, run: Int)] = []
-    private var lastRecord: UnsafeRawPointer?
+    /// A root that may match itself is also in the run of roots with a candidate chunk.
+    private var returnedRoots: Set<UnsafeRawPointer> = []
 
-    init(_ task: SearchTask) throws(PatternError) {
+    init(_ scanner: borrowing DocumentScanner) throws(PatternError) {
+        let task = scanner.task
         // Without a matching line, a chunked collection's root must be a candidate, although only
         // its chunks have the strings of a JSON path.
         plan =
             task.query.requiresMatchingLine || !task.hasCollections
             ? try TrigramPlan(task.query) : nil
         scansInLogOrder = task.query.scope != nil && task.maxBytes != nil
+        order = scanner.order
+        for (number, segment) in task.snapshot.enumerated().reversed() {
+            guard let rank = lowestRank(in: segment.zoneMap.whole, scanner) else { continue }
+            parts.append(Part(segment: number, rank: rank))
+        }
+        parts.sort { $0.rank > $1.rank }
+    }
+
+    /// Returns nil if the times of a zone are out of bounds, or earlier pages have covered it.
+    private func lowestRank(in zone: ZoneMap.Zone, _ scanner: borrowing DocumentScanner) -> UInt64?
+    {
+        let (lowest, highest) = order.ranks(in: zone)
+        guard !zone.isEmpty,
+            scanner.scope.selector.admitsTimes(from: zone.oldest.wall, to: zone.newest.wall),
+            highest >= scanner.task.after?.rank ?? 0, highest >= scanner.task.position?.rank ?? 0
+        else { return nil }
+        return scansInLogOrder ? 0 : lowest
+    }
+
+    /// Whether the next part may have a match before those in the heap.
+    @inline(__always)
+    private var needsPart: Bool {
+        guard let rank = parts.last?.rank else { return false }
+        return heap.isEmpty || rank <= order.rank(of: heap[0].record)
     }
 
     /// Returns the next match. `poll` is called at intervals and returns true to interrupt. Once
@@ -65,24 +110,24 @@ struct MatchIterator {
     @inline(__always)
     mutating func next(_ scanner: inout DocumentScanner, _ poll: () -> Bool) -> Step {
         while true {
-            if !pending.isEmpty || segmentCount < scanner.task.snapshot.count
-                || scanner.seeksChunks,
+            if !pending.isEmpty || needsPart || scanner.seeksChunks,
                 !refill(&scanner, poll)
             {
                 return .interrupted
             }
             guard let match = takeLowest() else { return .end }
-            // A root that may match itself is also in the run of roots with a candidate chunk.
-            guard match.record.start != lastRecord else { continue }
-            lastRecord = match.record.start
             // A scan that ended early may have missed some of a collection's matching chunks.
-            if scanner.seeksChunks, match.record.contentType.isChunked { continue }
+            if match.record.contentType.isChunked,
+                scanner.seeksChunks || !returnedRoots.insert(match.record.start).inserted
+            {
+                continue
+            }
             return .match(match)
         }
     }
 
-    /// Whether `next` is known to return `end`, after it has returned a match.
-    var isExhausted: Bool { lastRecord != nil && heap.isEmpty && pending.isEmpty }
+    /// Whether `next` is known to return `end`, provided that no chunks are sought.
+    var isExhausted: Bool { parts.isEmpty && heap.isEmpty && pending.isEmpty }
 
     /// Scans until every run has a match or has ended. Returns false if it was interrupted.
     private mutating func refill(_ scanner: inout DocumentScanner, _ poll: () -> Bool) -> Bool {
@@ -91,46 +136,80 @@ struct MatchIterator {
                 guard advance(run, &scanner, poll) || scanner.isBudgetExhausted else {
                     return false
                 }
-            } else if segmentCount < scanner.task.snapshot.count {
-                addRuns(&scanner)
+            } else if scanner.seeksChunks, parts.last?.rank != 0 {
+                var roots = scanner.takeRoots()
+                order.sort(&roots, poll)
+                runs.append(Run(segment: 0, matches: roots))
+                insert(runs.count - 1)
+            } else if needsPart {
+                open(parts.removeLast(), &scanner)
                 if poll() { return false }
             } else {
-                if scanner.seeksChunks {
-                    runs.append(Run(segment: 0, matches: scanner.takeRoots()))
-                    insert(runs.count - 1)
-                }
                 return true
             }
         }
+        parts = []
         while let run = pending.popLast() {
-            if runs[run].next == 0 { runs[run].matches.sortByKey(poll) }
+            if runs[run].next == 0 { order.sort(&runs[run].matches, poll) }
             (runs[run].indexScan, runs[run].logScan) = (nil, nil)
             insert(run)
         }
         return true
     }
 
-    /// Creates the runs of the next segment.
-    private mutating func addRuns(_ scanner: inout DocumentScanner) {
-        let (number, segment) = (segmentCount, scanner.task.snapshot[segmentCount])
-        segmentCount += 1
-        scanner.work.segments += 1
-        var covered = 0
-        if !scansInLogOrder, let index = segment.index.flatMap(TrigramIndexView.init),
-            index.segmentBytes <= segment.tail
-        {
-            covered = index.segmentBytes
-            scanner.work.indexedBytes += UInt64(index.originalBytes)
-            scanner.savedBytes += index.originalBytes - covered
-            scanner.work.blocks += UInt64(index.blockCount)
-            pending.append(runs.count)
-            let scan = IndexScan(index, of: segment, plan, scanner.task)
-            runs.append(Run(segment: number, indexScan: scan))
+    /// Creates the run of a part, if it has one, and the parts of a segment that remain.
+    private mutating func open(_ part: Part, _ scanner: inout DocumentScanner) {
+        if heap.isEmpty { runs.removeAll(keepingCapacity: true) }
+        if let offsets = part.offsets {
+            let limit = scansInLogOrder || !order.isByKey ? nil : scanner.task.query.limit
+            return add(Run(segment: part.segment, logScan: LogScan(offsets, limit: limit)))
         }
-        guard covered < segment.tail else { return }
+        scanner.work.segments += 1
+        var zones = zones(of: part.segment, scanner)
+        guard let first = zones.first?.offsets, let last = zones.last?.offsets else { return }
+        let span = first.lowerBound..<last.upperBound
+        let covered = openIndex(of: part.segment, offsets: span, &scanner)
+        if order.isByKey { zones = [(0, span)] }
+        for (rank, offsets) in zones.reversed() where offsets.upperBound > covered {
+            let rest = max(covered, offsets.lowerBound)..<offsets.upperBound
+            parts.append(Part(segment: part.segment, rank: rank, offsets: rest))
+        }
+        if !order.isByKey { parts.sort { $0.rank > $1.rank } }
+    }
+
+    /// Returns the zones of a segment that the search covers, in log order.
+    private func zones(of number: Int, _ scanner: borrowing DocumentScanner)
+        -> [(rank: UInt64, offsets: Range<Int>)]
+    {
+        let segment = scanner.task.snapshot[number]
+        if order.isByKey, !scanner.scope.selector.hasTimeBounds { return [(0, 0..<segment.tail)] }
+        var zones: [(rank: UInt64, offsets: Range<Int>)] = []
+        for zone in segment.zoneMap.zones {
+            if let rank = lowestRank(in: zone, scanner) { zones.append((rank, zone.offsets)) }
+        }
+        return zones
+    }
+
+    /// Creates the run of a segment's index if that is of use. Returns the bytes that it covers.
+    private mutating func openIndex(
+        of number: Int, offsets: Range<Int>, _ scanner: inout DocumentScanner
+    ) -> Int {
+        let segment = scanner.task.snapshot[number]
+        guard !scansInLogOrder, let index = segment.index.flatMap(TrigramIndexView.init),
+            index.segmentBytes <= segment.tail, index.segmentBytes > offsets.lowerBound
+        else { return 0 }
+        let scan = IndexScan(index, of: segment, plan, scanner.task, offsets: offsets)
+        guard !order.isByTime || scan.isSelective else { return 0 }
+        scanner.work.indexedBytes += UInt64(index.originalBytes)
+        scanner.savedBytes += index.originalBytes - index.segmentBytes
+        scanner.work.blocks += UInt64(index.blockCount)
+        add(Run(segment: number, indexScan: scan))
+        return index.segmentBytes
+    }
+
+    private mutating func add(_ run: consuming Run) {
         pending.append(runs.count)
-        let scan = LogScan(from: covered, limit: scansInLogOrder ? nil : scanner.task.query.limit)
-        runs.append(Run(segment: number, logScan: scan))
+        runs.append(run)
     }
 
     /// Scans the last pending run by one step. Returns false if it was interrupted.
@@ -151,7 +230,7 @@ struct MatchIterator {
         guard runs[run].next < runs[run].matches.count else { return }
         var position = heap.count
         heap.append((runs[run].matches[runs[run].next].record, run))
-        while position > 0, heap[position].record.precedes(heap[(position - 1) / 2].record) {
+        while position > 0, order.precedes(heap[position].record, heap[(position - 1) / 2].record) {
             heap.swapAt(position, (position - 1) / 2)
             position = (position - 1) / 2
         }
@@ -166,15 +245,15 @@ struct MatchIterator {
         } else {
             heap.swapAt(0, heap.count - 1)
             heap.removeLast()
-            if !runs[run].isFinished { pending.append(run) }
+            if runs[run].isFinished { runs[run].matches = [] } else { pending.append(run) }
         }
         var position = 0
         while 2 * position + 1 < heap.count {
             var child = 2 * position + 1
-            if child + 1 < heap.count, heap[child + 1].record.precedes(heap[child].record) {
+            if child + 1 < heap.count, order.precedes(heap[child + 1].record, heap[child].record) {
                 child += 1
             }
-            guard heap[child].record.precedes(heap[position].record) else { break }
+            guard order.precedes(heap[child].record, heap[position].record) else { break }
             heap.swapAt(position, child)
             position = child
         }

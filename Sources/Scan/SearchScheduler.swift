@@ -50,7 +50,7 @@ package struct SearchScheduler {
     private struct SharingKey: Hashable {
         let query: GrepQuery
         let partitions: PartitionSet
-        let after: Key?
+        let after: GrepPosition?
         let position: GrepPosition?
         /// The ID of a confirmation, which shares nothing.
         let confirmation: UInt64?

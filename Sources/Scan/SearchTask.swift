@@ -7,8 +7,8 @@ package struct SearchTask: Sendable {
     package let id: UInt64
     package let query: GrepQuery
     package let partitions: PartitionSet
-    /// Restricts the search to keys above this one. Used to resume where a failed owner stopped.
-    package internal(set) var after: Key?
+    /// Restricts the search to hits after this one. Used to resume where a failed owner stopped.
+    package internal(set) var after: GrepPosition?
     /// The pagination cursor's position. Earlier pages returned all hits up to it.
     package var position: GrepPosition?
     /// The time against which expiry is checked. Expired values do not match.
@@ -25,12 +25,14 @@ package struct SearchTask: Sendable {
     package var newerVersions: [NewerVersion]?
     /// The memory that the coordinator has reserved for one batch, in bytes; nil for no limit.
     package var allowance: Int?
+    /// The seed of the `CountTable`.
+    package var hashSeed: UInt64 = 0
 
     /// The largest allowance with which a batch is produced before it is requested.
     package static let maxPrefetchBytes = 2 << 20
 
     package init(
-        id: UInt64, query: GrepQuery, partitions: PartitionSet, after: Key? = nil,
+        id: UInt64, query: GrepQuery, partitions: PartitionSet, after: GrepPosition? = nil,
         position: GrepPosition? = nil, time: WallTime, snapshot: [SegmentSnapshot],
         timeout: Duration, maxBytes: Int? = nil, maxBatchDocuments: Int = 256
     ) {
@@ -93,7 +95,7 @@ package enum SearchState: UInt8, Sendable {
     }
 }
 
-/// One batch of a search's hits, in key order, with the search's status.
+/// One batch of a search's hits, in the query's order, with the search's status.
 package struct SearchResultBatch: Sendable {
     package var id: UInt64
     package var hits: HitList

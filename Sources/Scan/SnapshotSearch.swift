@@ -3,13 +3,16 @@ package import GrepvineSearch
 import GrepvineStorage
 
 /// A running search over a snapshot of this node's segments. It finds the matching documents in
-/// key order and builds their hits one batch at a time, on demand, so a search with a limit or a
+/// order and builds their hits one batch at a time, on demand, so a search with a limit or a
 /// slow reader does little work in advance (design decision 0086).
 package struct SnapshotSearch {
     private var task: SearchTask
     private var scanner: DocumentScanner
     private var matches: MatchIterator
-    /// The position in the versions of a confirmation.
+    private let isCounted: Bool
+    /// The sums of a count, once the scan has ended.
+    private var groups: HitList?
+    /// The position in the versions of a confirmation, or in `groups`.
     private var nextDocument = 0
     private var matchingLines = 0
     private var documents = 0
@@ -28,8 +31,12 @@ package struct SnapshotSearch {
 
     package init(_ task: SearchTask) throws(PatternError) {
         self.task = task
-        scanner = try DocumentScanner(task)
-        matches = try MatchIterator(task)
+        isCounted = task.query.grouping != nil
+        // A count resumes after a group, for which it has to scan all documents.
+        var scan = task
+        if task.query.sumsAtOwners { scan.after = nil }
+        scanner = try DocumentScanner(scan)
+        matches = try MatchIterator(scanner)
     }
 
     /// Returns the next batch, which may be empty. `shouldStop` ends the search early.
@@ -46,6 +53,7 @@ package struct SnapshotSearch {
             isTruncated = false
             var report = nextReport(shouldStop: shouldStop, shouldYield: shouldYield)
             (report.isTruncated, report.neededBytes) = (isTruncated, neededBytes)
+            report.isBudgetExhausted = scanner.isBudgetExhausted
             scanner.trimBuffers()
             guard let corruptSegment = scanner.corruptSegment else {
                 return report
@@ -67,7 +75,27 @@ package struct SnapshotSearch {
         if let versions = task.newerVersions {
             return nextBatch(of: versions, shouldStop: shouldStop, shouldYield: shouldYield)
         }
-        return nextBatchOfMatches(shouldStop: shouldStop, shouldYield: shouldYield)
+        if let groups { return nextBatch(of: groups) }
+        let report = nextBatchOfMatches(shouldStop: shouldStop, shouldYield: shouldYield)
+        guard task.query.sumsAtOwners, report.state == finalState else { return report }
+        let sums = scanner.counter.table.hits()
+        groups = sums
+        scanner.counter.table.removeAll()
+        if let after = task.after {
+            nextDocument = sums.indices.partitionPoint { sums.key(at: $0) <= after.key }
+        }
+        return nextBatch(of: sums)
+    }
+
+    private mutating func nextBatch(of groups: HitList) -> SearchResultBatch {
+        var batch = Batch(maxHits: maxBatchDocuments, maxBytes: maxBatchBytes)
+        while nextDocument < groups.count, !batch.isFull, neededBytes == 0 {
+            batch.hits.append(nextDocument, of: groups)
+            countLastHit(of: &batch)
+            if neededBytes == 0 { nextDocument += 1 }
+        }
+        guard nextDocument < groups.count else { return finalReport(finalState, batch.hits) }
+        return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 
     private mutating func nextBatchOfMatches(
@@ -80,8 +108,10 @@ package struct SnapshotSearch {
             return isStopped || shouldYield()
         }
         var steps = 0
+        scanner.maxTableBytes = allowance
         scanning: while !isStopped, !batch.isFull, !isTruncated {
             if limitReached { return finalReport(finalState, batch.hits) }
+            if isCounted, scanner.isTableFull { break }
             let step: MatchIterator.Step =
                 if let match = postponed.take() { .match(match) } else {
                     matches.next(&scanner, poll)
@@ -110,12 +140,15 @@ package struct SnapshotSearch {
             }
         }
         if isStopped || scanner.matcher.isStopped { return finalReport(.timedOut, batch.hits) }
-        if postponed == nil, limitReached || matches.isExhausted {
+        if scanner.isTableFull {
+            neededBytes = min(2 * scanner.counter.table.memory, HitList.maxHitBytes)
+        }
+        if neededBytes == 0, postponed == nil,
+            limitReached || matches.isExhausted && !scanner.seeksChunks
+        {
             return finalReport(finalState, batch.hits)
         }
-        var report = SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
-        report.isBudgetExhausted = scanner.isBudgetExhausted
-        return report
+        return SearchResultBatch(id: task.id, hits: batch.hits, state: .inProgress)
     }
 
     /// Returns the next results of a confirmation.
@@ -131,7 +164,7 @@ package struct SnapshotSearch {
                 guard let record = scanner.record(at: location) else {
                     return .rejection(task.id, .unavailable)
                 }
-                if task.isInScope(record, scanner.selector) {
+                if scanner.scope.contains(record) {
                     scanner.work.scannedBytes += UInt64(record.originalSize)
                     if !record.holdsElements { scanner.work.documents += 1 }
                     search(record, into: &batch)
@@ -159,7 +192,9 @@ package struct SnapshotSearch {
         var work = scanner.work
         let total: Int = task.snapshot.reduce(scanner.savedBytes) { $0 + $1.tail }
         let stored = UInt64(clamping: total)
-        if work.segments > 0 { work.skippedBytes = stored - min(stored, work.scannedBytes) }
+        if task.newerVersions == nil, !task.partitions.isEmpty {
+            work.skippedBytes = stored - min(stored, work.scannedBytes)
+        }
         return work
     }
 
@@ -188,6 +223,18 @@ package struct SnapshotSearch {
         let maxBytes: Int
 
         var isFull: Bool { hits.isFull(maxBytes: maxBytes, maxHits: maxHits) }
+    }
+
+    /// Accepts the hit that was just appended for `record`. A count replaces it with its groups.
+    private mutating func finishHit(of record: RecordView, in batch: inout Batch) {
+        if isCounted {
+            let needsValue = scanner.counter.readsValues && !record.holdsElements
+            let value = needsValue ? scanner.text(of: record) : nil
+            scanner.counter.takeLast(of: &batch.hits, record, value: value)
+            if scanner.order.isArbitrary { return }
+            scanner.counter.moveGroups(of: record, to: &batch.hits)
+        }
+        countLastHit(of: &batch)
     }
 
     /// Counts the last hit, or removes it and sets `neededBytes` if it exceeds the allowance.
@@ -240,14 +287,14 @@ package struct SnapshotSearch {
         } else if match.lineCount == 0 {
             batch.hits.append(
                 key: record.key, version: record.version, matchingLines: 0, encodings: .unreadable)
-            countLastHit(of: &batch)
+            finishHit(of: record, in: &batch)
         } else if record.holdsElements {
             let needsBudget = record.contentType.isChunked && scanner.countsChunksWhenSearched
             guard !needsBudget || scanner.hasBudgetLeft() else { return false }
             if scanner.searchCollection(
                 record, for: task, wasScanned: wasScanned, into: &batch.hits)
             {
-                countLastHit(of: &batch)
+                finishHit(of: record, in: &batch)
             }
         } else {
             // The value is decompressed only if the hit depends on it.
@@ -256,14 +303,15 @@ package struct SnapshotSearch {
             if wasScanned, scanner.matcher.needsOnlyLineCount(text ?? .init(start: nil, count: 0)) {
                 batch.hits.append(
                     key: record.key, version: record.version, matchingLines: match.lineCount)
-                countLastHit(of: &batch)
+                finishHit(of: record, in: &batch)
                 return true
             }
             guard let value = text ?? scanner.text(of: record) else { return true }
             let isHit = scanner.matcher.search(
-                value.bytes, key: record.key, version: record.version, after: task.position,
+                value.bytes, key: record.key, version: record.version,
+                after: task.position(for: record),
                 hasPassedFilter: true, into: &batch.hits)
-            if isHit { countLastHit(of: &batch) }
+            if isHit { finishHit(of: record, in: &batch) }
         }
         return true
     }
@@ -284,8 +332,8 @@ package struct SnapshotSearch {
             } else if let value = scanner.text(of: record) {
                 scanner.matcher.search(
                     value: value, forms: forms, key: record.key, version: record.version,
-                    after: task.position, into: &batch.hits)
+                    after: task.position(for: record), into: &batch.hits)
             } else { false }
-        if isHit { countLastHit(of: &batch) }
+        if isHit { finishHit(of: record, in: &batch) }
     }
 }

@@ -36,7 +36,9 @@ package struct TrigramIndexTask: Sendable {
             if !record.isTombstone, !segment.isDead(at: offset) {
                 guard let original = decompressor.original(of: record, segment.dictionaries)
                 else { return corruption }
-                builder.add(Self.input(record, at: offset, forms: original.valueForms))
+                builder.add(
+                    Self.input(record, at: offset, forms: original.valueForms),
+                    isPartial: record.contentType == .chunk || record.contentType.isChunked)
             }
             offset += record.size
             originalBytes += record.originalSize

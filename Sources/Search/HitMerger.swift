@@ -1,35 +1,39 @@
 package import GrepvineDistCore
 
-/// Merges the key-ordered hits of several owners into one key-ordered stream (rule G1).
+/// Merges the ordered hits of several owners into one ordered stream (rule G1).
 ///
 /// A hit is emitted only when no source can still deliver an earlier one. The caller requests more
 /// only from `drainedSources`, so at most one batch per source is buffered.
 package struct HitMerger: Sendable {
     /// The buffered hits of one owner.
     private struct Source: Sendable {
-        /// The hits received from this source, sorted by key. Those before `next` have been
+        /// The hits received from this source, in order. Those before `next` have been
         /// consumed.
         var hits = HitList()
         var next = 0
         var isFinished = false
-        /// The last key received from this source.
-        var last: Key?
+        /// The position of the last hit received from this source.
+        var last: GrepPosition?
 
         var isEmpty: Bool { next == hits.count }
     }
 
+    private let hitOrder: GrepQuery.Order
     private var sources: [Source]
     /// The sources that have buffered hits, in descending order of their next keys.
     private var order: [Int] = []
     /// Whether a source must deliver before the next hit can be emitted.
     private var isWaiting: Bool
-    /// The source whose last consumed hit was emitted last; nil once its key is in `savedKey`.
+    /// The source whose last consumed hit was emitted last; nil once its position is in `saved`.
     private var lastSource: Int?
-    private var savedKey: Key?
+    private var saved: GrepPosition?
     /// The sources that had the last hit emitted, with the same version.
     package private(set) var lastSources: [Int] = []
+    /// The sum of `matchingLines` over all sources that had the last hit emitted.
+    package private(set) var lastSum = 0
 
-    package init(sources count: Int) {
+    package init(sources count: Int, order: GrepQuery.Order = .key) {
+        hitOrder = order
         sources = Array(repeating: Source(), count: count)
         isWaiting = count > 0
     }
@@ -41,9 +45,10 @@ package struct HitMerger: Sendable {
         isWaiting = true
     }
 
-    /// The last key emitted. A duplicate that another source delivers later is dropped.
-    package var lastKey: Key? {
-        lastSource.map { sources[$0].hits.key(at: sources[$0].next - 1) } ?? savedKey
+    /// The position of the last hit emitted. A duplicate that is delivered later is dropped.
+    package var last: GrepPosition? {
+        lastSource.map { sources[$0].hits.position(at: sources[$0].next - 1, in: hitOrder) }
+            ?? saved
     }
 
     /// The unfinished sources that have no buffered hits.
@@ -64,27 +69,30 @@ package struct HitMerger: Sendable {
     /// The number of hits buffered because another source might deliver an earlier key.
     package var bufferedCount: Int { sources.reduce(0) { $0 + $1.hits.count - $1.next } }
 
-    /// Adds a batch, whose keys must ascend and follow the source's earlier keys. Out-of-order hits
+    /// Adds a batch, whose hits must ascend and follow the source's earlier hits. Out-of-order hits
     /// are dropped, because they come from a peer and the stream guarantees order.
     package mutating func append(_ hits: HitList, from index: Int) {
         guard !sources[index].isFinished, !hits.isEmpty else { return }
-        update(index) { source, lastKey in
-            let follows = source.last.map { $0 < hits.key(at: 0) } ?? true
-            let ascends = hits.indices.dropFirst().allSatisfy {
-                hits.compareKey(at: $0 - 1, with: $0, of: hits) < 0
+        update(index) { [hitOrder] source, emitted in
+            func follows(_ hit: Int) -> Bool {
+                source.last?.precedes(hits.position(at: hit, in: hitOrder)) ?? true
             }
-            if source.isEmpty, follows, ascends {
-                (source.hits, source.last) = (hits, hits.lastKey)
+            let ascends = hits.indices.dropFirst().allSatisfy {
+                hits.compare(at: $0 - 1, with: $0, of: hits, in: hitOrder) < 0
+            }
+            if source.isEmpty, follows(0), ascends {
+                (source.hits, source.last) = (hits, hits.lastPosition(in: hitOrder))
             } else {
                 var kept = HitList()
                 for hit in source.next..<source.hits.count { kept.append(hit, of: source.hits) }
-                for hit in hits.indices where source.last.map({ $0 < hits.key(at: hit) }) ?? true {
+                for hit in hits.indices where follows(hit) {
                     kept.append(hit, of: hits)
-                    source.last = kept.lastKey
+                    source.last = kept.lastPosition(in: hitOrder)
                 }
                 source.hits = kept
             }
-            source.next = !source.hits.isEmpty && source.hits.key(at: 0) == lastKey ? 1 : 0
+            source.next =
+                !source.hits.isEmpty && source.hits.position(at: 0, in: hitOrder) == emitted ? 1 : 0
         }
     }
 
@@ -98,16 +106,16 @@ package struct HitMerger: Sendable {
         update(index) { source, _ in (source.hits, source.next) = (HitList(), 0) }
     }
 
-    /// Changes a source and restores the invariants. `change` also gets the last key emitted.
-    private mutating func update(_ index: Int, _ change: (inout Source, Key?) -> Void) {
-        (savedKey, lastSource) = (lastKey, nil)
-        change(&sources[index], savedKey)
+    /// Changes a source and restores the invariants. `change` also gets the value of `last`.
+    private mutating func update(_ index: Int, _ change: (inout Source, GrepPosition?) -> Void) {
+        (saved, lastSource) = (last, nil)
+        change(&sources[index], saved)
         order.removeAll { $0 == index }
         if !sources[index].isEmpty { enqueue(index) }
         isWaiting = sources.contains { $0.isEmpty && !$0.isFinished }
     }
 
-    /// Moves the next hit in key order to `hits`. Returns false if none is left or a source in
+    /// Moves the next hit in order to `hits`. Returns false if none is left or a source in
     /// `drainedSources` must deliver first. Of several versions of a key, the highest is taken.
     package mutating func moveNext(to hits: inout HitList) -> Bool {
         guard !isWaiting, var best = order.last else { return false }
@@ -124,7 +132,7 @@ package struct HitMerger: Sendable {
             ties += 1
         }
         hits.append(sources[best].next, of: sources[best].hits)
-        lastSource = best
+        (lastSource, lastSum) = (best, 0)
         for _ in 0..<ties { advanceFirst() }
         return true
     }
@@ -132,6 +140,7 @@ package struct HitMerger: Sendable {
     /// Consumes the hit of the source with the lowest key.
     private mutating func advanceFirst() {
         let index = order.removeLast()
+        lastSum += sources[index].hits.entries[sources[index].next].totals.matchingLines
         sources[index].next += 1
         if !sources[index].isEmpty {
             enqueue(index)
@@ -152,8 +161,9 @@ package struct HitMerger: Sendable {
 
     /// Compares the next keys of two sources.
     private func compare(_ left: Int, _ right: Int) -> Int {
-        sources[left].hits.compareKey(
-            at: sources[left].next, with: sources[right].next, of: sources[right].hits)
+        sources[left].hits.compare(
+            at: sources[left].next, with: sources[right].next, of: sources[right].hits, in: hitOrder
+        )
     }
 
     private func version(of source: Int) -> Version {

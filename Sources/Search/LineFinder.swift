@@ -18,8 +18,8 @@ struct LineFinder: Sendable {
     private let endsLinesWithCRLF: Bool
     /// Whether the pattern is empty, and so matches at every offset.
     private let isEmptyPattern: Bool
-    /// Whether the query has a JSON path. An empty pattern then only means that it has no pattern.
-    private let hasJSONPath: Bool
+    /// Whether the query filters content. An empty pattern then only means that it has no pattern.
+    private let hasFilter: Bool
     private let maxMatchLength: Int?
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
@@ -34,7 +34,7 @@ struct LineFinder: Sendable {
     /// prefilter that reports most lines only costs time and is bypassed.
     private var candidateLines = 0
     private var prefilteredBytes = 0
-    private var poller = CancellationPoller()
+    var poller = CancellationPoller()
     /// Storage that `HitLineIterator` reuses for every document.
     var spareOffsets: [Int] = []
     /// The result of the last call of `findSpans`.
@@ -55,9 +55,12 @@ struct LineFinder: Sendable {
 
     /// A cache that has been flushed keeps its capacity.
     var cacheBytes: Int {
-        let forward = dfa.map { $0.work.flushes > 0 ? LazyDFA.cacheLimit : $0.cacheBytes }
+        let forward = dfa.map { $0.work.flushes > 0 ? $0.maxCacheBytes : $0.cacheBytes }
         return (forward ?? 0) + (spanFinder?.cacheBytes ?? 0)
     }
+
+    /// Limits the DFA's cache to its share among `count` finders.
+    mutating func shareCache(among count: Int) { dfa?.maxCacheBytes = LazyDFA.cacheLimit / count }
 
     /// Whether the lazy DFA has been abandoned for the slower NFA.
     var hasGivenUp: Bool { dfa?.hasGivenUp ?? false }
@@ -79,18 +82,18 @@ struct LineFinder: Sendable {
     init(_ query: GrepQuery) throws(PatternError) {
         try self.init(
             PatternParser.syntax(of: query), endsLinesWithCRLF: query.options.endsLinesWithCRLF,
-            hasJSONPath: query.filter.jsonPath != nil)
+            hasFilter: query.filter.examinesContent)
     }
 
     /// Creates a finder of the lines that match any of several patterns.
     init(anyOf patterns: [RegexAST]) throws(PatternError) {
-        try self.init(.alternation(patterns), endsLinesWithCRLF: false, hasJSONPath: false)
+        try self.init(.alternation(patterns), endsLinesWithCRLF: false, hasFilter: false)
     }
 
-    private init(_ syntax: RegexAST, endsLinesWithCRLF: Bool, hasJSONPath: Bool)
+    private init(_ syntax: RegexAST, endsLinesWithCRLF: Bool, hasFilter: Bool)
         throws(PatternError)
     {
-        (self.endsLinesWithCRLF, self.hasJSONPath) = (endsLinesWithCRLF, hasJSONPath)
+        (self.endsLinesWithCRLF, self.hasFilter) = (endsLinesWithCRLF, hasFilter)
         isEmptyPattern =
             !syntax.hasAssertions && syntax.maxMatchLength == 0
             && RequiredLiterals(syntax).exact == [.empty]
@@ -308,7 +311,7 @@ struct LineFinder: Sendable {
             return
         }
         if isEmptyPattern {
-            if hasJSONPath { return }
+            if hasFilter { return }
             for offset in 0...end - start { spans.append(offset..<offset) }
             return
         }

@@ -40,6 +40,6 @@ extension GrepQuery {
     /// Whether every document in scope is a hit whatever it contains, as in a key listing.
     package var selectsEveryDocument: Bool {
         pattern.isEmpty && options.inverted && !options.wholeWords && output == .keysWithoutMatch
-            && filter.jsonPath == nil
+            && !filter.examinesContent
     }
 }

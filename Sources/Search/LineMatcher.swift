@@ -12,6 +12,9 @@ package import GrepvineDistCore
 package struct LineMatcher: Sendable {
     let query: GrepQuery
     package private(set) var jsonFilter = JSONFilter()
+    /// The matchers of `GrepFilter.patterns`.
+    var conditions: [LineMatcher]
+    private let hasFilter: Bool
     var finder: LineFinder
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
@@ -25,6 +28,8 @@ package struct LineMatcher: Sendable {
         (self.query, self.maxHitBytes) = (query, maxHitBytes)
         if let path = query.filter.jsonPath { jsonFilter = try JSONFilter(path) }
         finder = try LineFinder(query)
+        conditions = try Self.compileConditions(of: query)
+        hasFilter = query.filter.examinesContent
     }
 
     /// A callback that is polled periodically, also within a document, and returns true to stop the
@@ -42,10 +47,13 @@ package struct LineMatcher: Sendable {
     package mutating func adapt(to sample: ByteSample) {
         finder.adapt(to: sample)
         jsonFilter.adapt(to: sample)
+        for index in conditions.indices { conditions[index].adapt(to: sample) }
     }
 
     /// The approximate memory of the DFA caches in bytes.
-    package var cacheBytes: Int { mutating get { finder.cacheBytes } }
+    package var cacheBytes: Int {
+        mutating get { conditions.reduce(finder.cacheBytes) { $0 + $1.finder.cacheBytes } }
+    }
 
     /// Frees the buffers that a large hit has left, so that an idle matcher is small.
     package mutating func trimBuffers() {
@@ -57,18 +65,22 @@ package struct LineMatcher: Sendable {
     /// Returns whether `search` would return a hit.
     package mutating func hasMatch(in document: RawSpan) -> Bool {
         unsafe document.withUnsafeBytes { bytes in
-            jsonFilter.isEmpty ? unsafe hasMatch(bytes) : unsafe hasFilteredMatch(bytes)
+            hasFilter ? unsafe hasFilteredMatch(bytes) : unsafe hasMatch(bytes)
         }
     }
 
-    /// Parsing costs more than either scan, so it comes last.
+    /// Parsing costs more than any scan, so it comes last.
     @inline(never)
     private mutating func hasFilteredMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        unsafe jsonFilter.mayMatch(bytes) && hasMatch(bytes) && jsonFilter.evaluate(bytes)
+        unsafe jsonFilter.mayMatch(bytes) && hasMatch(bytes) && meetsConditions(bytes)
+            && jsonFilter.evaluate(bytes)
     }
 
-    /// Returns whether a document passes the query's JSON filter, if there is one.
-    package func passesFilter(_ document: RawSpan) -> Bool { jsonFilter.matches(document) }
+    /// Returns whether a document passes the query's JSON filter and further patterns.
+    package mutating func passesFilter(_ document: RawSpan) -> Bool {
+        let isMet = unsafe document.withUnsafeBytes { bytes in unsafe meetsConditions(bytes) }
+        return isMet && jsonFilter.matches(document)
+    }
 
     /// Appends the hit of one document in the query's output mode to `hits`, without allocating.
     /// Returns false, and appends nothing, if there is none after `position` or the search was
@@ -82,7 +94,7 @@ package struct LineMatcher: Sendable {
         into hits: inout HitList
     ) -> Bool {
         // The filter runs before any line is collected, and parses the document at most once.
-        guard hasPassedFilter || jsonFilter.isEmpty || hasMatch(in: document) else { return false }
+        guard hasPassedFilter || !hasFilter || hasMatch(in: document) else { return false }
         self.position = unsafe Self.progress(in: key, at: position)
         defer { self.position = nil }
         let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }

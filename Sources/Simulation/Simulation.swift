@@ -88,6 +88,7 @@ extension Simulator {
         }
         if !plan.formsUnderFaults {
             wait(until: "all nodes to join", atMost: 30) { $0.quiescenceBlocker() == nil }
+            if plan.hasRecords { writeRecords() }
             beginFaults()
         }
         beginClients()

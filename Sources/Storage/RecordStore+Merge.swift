@@ -95,6 +95,7 @@ extension RecordStore {
         replacing stored: RecordView?, in slot: UnsafeMutablePointer<UInt64>?
     ) {
         RecordWriter.write(source, at: segments.bases.pointer(address))
+        segments.didWrite(at: address)
         addToCounters(source, replacing: stored)
         if let slot, let stored {
             versionHistory.insert(versionOf: stored)

@@ -101,7 +101,7 @@ struct NamespaceTests {
         "an incomplete listing or sequence of hits throws",
         arguments: [
             (GrepSummary.IncompleteReason.unreachable, Failure.Code.unavailable),
-            (.deadline, .timedOut), (.unreadable, .badValue),
+            (.deadline, .timedOut), (.unreadable, .badValue), (.groups, .tooLarge),
         ])
     func incomplete(reason: GrepSummary.IncompleteReason, code: Failure.Code) async throws {
         let cluster = try FakeCluster(1)
@@ -118,6 +118,30 @@ struct NamespaceTests {
             let second = client.grep(query, after: "next").hits
             let error = await thrown { try await second.collected() }
             #expect(error?.code == code)
+        }
+    }
+
+    @Test("a namespace counts only its own documents")
+    func counts() async throws {
+        try await withSingleNode { client in
+            let users = client.namespace("users", of: User.self)
+            try await users.set("1", ada)
+            try await client.namespace("others", of: User.self).set("1", bob)
+            let stream = users.grep(GrepQuery(""))
+            let (total, groups) = try await (stream.total(), stream.counts(by: .jsonPath("$.name")))
+            #expect(total == 1 && groups.map(\.text) == ["Ada"])
+        }
+    }
+
+    @Test("top ranks the keys and prefixes of namespaces")
+    func top() async throws {
+        try await withSingleNode { client in
+            let users = client.namespace("users", of: User.self)
+            for id in ["1", "1", "22"] { try await users.set(id, ada) }
+            let top = try await client.top(limit: 1)
+            let keys: [GrepvineKey] = top.hot.map { $0.key } + top.largest.map { $0.key }
+            #expect(top.isComplete && keys == ["users:1", "users:22"])
+            #expect(top.prefixes.map { $0.keys } == [2])
         }
     }
 

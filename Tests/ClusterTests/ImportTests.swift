@@ -42,7 +42,7 @@ extension ClusterTests {
             try await eventually("the importer ends", within: .seconds(120)) { importer.exitCode }
         }
 
-        @Test("an import survives SIGINT, SIGKILL and the loss of a node, with the exact count")
+        @Test("an import survives SIGINT, SIGKILL and the loss of a node, in the order of lines")
         func resumes() async throws {
             try await ProcessCluster.run { cluster in
                 try await withClient(cluster.proxy(0)) { client in
@@ -74,6 +74,14 @@ extension ClusterTests {
                 #expect(export.code == 0)
                 #expect(
                     export.output.split(separator: "\n").count { $0.first == "{" } == Self.count)
+                let flags = "grep 0} -F --no-filename --sort modified --consistency quorum --server"
+                let words: [String] = flags.split(separator: " ").map { String($0) }
+                let grep = try await ServerProcess.run(
+                    ServerProcess.binary, words + ["\(cluster.plans[0].address)"])
+                let numbers: [Int] = grep.output.split(separator: "\n").compactMap {
+                    Int($0.dropFirst(5).dropLast())
+                }
+                #expect(numbers == Array(stride(from: 0, to: Self.count, by: 10)))
             }
         }
 

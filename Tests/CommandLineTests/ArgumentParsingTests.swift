@@ -45,7 +45,7 @@ struct ArgumentParsingTests {
             Set(silent.map(\.flag)) == [
                 "max-count", "max-depth", "max-filesize", "after-context", "before-context",
                 "context", "context-separator", "field-match-separator",
-                "field-context-separator", "max-columns", "sort", "color",
+                "field-context-separator", "max-columns", "sort", "sortr", "color",
             ])
     }
 

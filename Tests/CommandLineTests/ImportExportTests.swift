@@ -63,6 +63,45 @@ struct ImportExportTests {
         #expect(await node.run("keys", "--count").output == "295\n")
     }
 
+    @Test("lines of text keep their bytes, and their keys and versions ascend")
+    func text() async throws {
+        let texts: [String] = ["[1]", "", " a \r", #"{"$key":"k","value":""}"#]
+        var values: [[UInt8]] = texts.map { Array($0.utf8) }
+        values += [[UInt8](repeating: 0xff, count: 2000), [0x7a]]
+        let path = try directory.write(values.joined(separator: [10]))
+        let run = await node.run("import", path, "--format", "lines", "--part-size", "1k")
+        #expect(run.code == .success, "\(run.errors)")
+        let keys: [Substring] = await node.run("keys").output.split(separator: "\n")
+        #expect(keys.count == values.count)
+        try await withClient(ClientConfiguration(seeds: [node.server.address])) { [values] client in
+            var previous = Version.zero
+            for (key, value) in zip(keys, values) {
+                let entry = try #require(try await client.get(Key(Array(key.utf8))))
+                #expect(entry.value == value && entry.contentType == .text)
+                #expect(entry.version.clock > previous.clock)
+                previous = entry.version
+            }
+        }
+    }
+
+    @Test("CSV gets one hint instead of an error for each line")
+    func wrongFormat() async throws {
+        // In a debug build, decoding a full batch takes longer than a time slice.
+        let path = try lines(4200) { "\($0),text" }
+        let run = await node.run("import", path)
+        let notes: [Substring] = run.errors.split(separator: "\n")
+        #expect(run.code == .partial && run.errors.contains("--format lines"))
+        #expect(notes.filter { $0.contains("\(path)") }.count == 1)
+    }
+
+    @Test("an array is imported, with keys from a nested member")
+    func array() async throws {
+        let text = #"[\#n{"u":{"id":1},"id":9},\#n{"u.id":2},{"x":{"u":{"id":3}}}]"#
+        let path = try directory.write(text.utf8)
+        #expect(await node.run("import", path, "--key", "u.id").errors.contains(":3: missing-key"))
+        #expect(await node.run("keys").output == "1\n2\n")
+    }
+
     @Test("a record that wrongly claims to be JSON keeps its value and loses that type")
     func mislabelledRecord() async throws {
         let path = try lines(1) { _ in #"{"$key":"k","type":"json","value":"cut"}"# }

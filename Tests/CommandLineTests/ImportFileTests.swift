@@ -102,11 +102,12 @@ struct ImportFileTests {
         #expect(try fingerprint("a\n", "--part-size", "1k", "--json") == all[0])
     }
 
-    @Test("a stream inflates every gzip member, and fails if the last one is truncated")
-    func gzip() throws {
+    @Test(
+        "a stream decodes every gzip member or zstd frame, and fails if the last one is truncated",
+        arguments: ["1f8b0800000000000003abaee5020006b0a1dd03000000", "28b52ffd00681900007b7d0a"])
+    func compressed(_ hexadecimal: String) throws {
         let directory = try ImportDirectory()
-        let member = try #require(
-            [UInt8](hexadecimal: "1f8b0800000000000003abaee5020006b0a1dd03000000"))
+        let member = try #require([UInt8](hexadecimal: hexadecimal))
         var whole = StreamReader(try ImportInput(directory.write(member + member)))
         #expect(try readAll(&whole) == Array("{}\n{}\n".utf8))
         var cut = StreamReader(try ImportInput(directory.write(member.dropLast())))

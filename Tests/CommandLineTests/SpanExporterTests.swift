@@ -1,4 +1,5 @@
 import Glibc
+import GrepvineCompression
 import GrepvineDistCore
 import GrepvineReplication
 import GrepvineServer
@@ -48,8 +49,8 @@ struct SpanExporterTests {
         for line in ["X-Key: a b", "Content-Type: application/json", "Content-Encoding: gzip"] {
             #expect(requests[1].head.contains("\r\n\(line)\r\n"))
         }
-        let decoder = GzipDecoder()
-        let json = try requests[1].body.withUnsafeBytes { Array(try decoder.decode($0).output) }
+        let decoder = StreamDecoder(.gzip)
+        let json = requests[1].body.withUnsafeBytes { Array(decoder.decode($0)?.output ?? $0) }
         #expect(json.starts(with: #"{"resourceSpans":"#.utf8))
     }
 

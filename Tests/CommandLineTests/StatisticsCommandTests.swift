@@ -26,6 +26,17 @@ struct StatisticsCommandTests {
         #expect(json.contains(#""reasons":[],"keys":3,"expiring_keys":1,"bytes":17,"#))
     }
 
+    @Test("top prints once off a terminal, as tables or as JSON")
+    func top() async throws {
+        let node = try SingleNodeFixture()
+        for key in ["a/b:1", "a/b:1", "a/c", "z"] { _ = await node.run("set", .init(key), "one") }
+        let run = await node.run("top")
+        #expect(run.code == .success && run.output.contains("50.0%"))
+        let json = await node.run("top", "--json", "--prefix", "a/", "--limit", "1").output
+        #expect(json.hasPrefix(#"{"complete":true,"hot":[{"key":"a/b:1","#))
+        #expect(json.contains(#""bytes":8}],"prefixes":[{"prefix":"a/b:","keys":1,"bytes":8}]"#))
+    }
+
     @Test("incomplete totals come with a warning")
     func warning() {
         var statistics = PrefixStatistics()

@@ -65,7 +65,9 @@ struct HitListTests {
         }
         let list = HitList(keys.map { DocumentHit(key: $0, version: .zero, matchingLines: 1) })
         for (left, one) in keys.enumerated() {
-            let found = keys.indices.map { list.compareKey(at: left, with: $0, of: list).signum() }
+            let found = keys.indices.map {
+                list.compare(at: left, with: $0, of: list, in: .key).signum()
+            }
             #expect(found == keys.map { one < $0 ? -1 : one == $0 ? 0 : 1 })
             #expect(list.partition(at: left) == Partition(of: one))
         }

@@ -83,6 +83,7 @@ struct JobTests {
         var query = GrepQuery("secret")
         query.filter.jsonPath = "$.secret"
         query.filter.globs = ["*secret"]
+        (query.filter.required, query.filter.excluded) = (["secret 1"], ["secret 2"])
         let work = JobSpecification.grep(GrepJob(query, .delete))
         var job = Job(id: "j", work, owner: JobOwner(name: "ann", generation: 1), now: Self.at(0))
         #expect(job.subject == "secret")
@@ -97,6 +98,18 @@ struct JobTests {
         query.filter.globs = ["*other"]
         let other = JobSpecification.grep(GrepJob(query, .delete))
         #expect(work.describesSameWork(as: job) && !other.describesSameWork(as: job))
+    }
+
+    @Test("a job refuses an order, a count and too many patterns")
+    func refusedQueries() {
+        var queries = Array(repeating: GrepQuery("x"), count: 3)
+        queries[0].order = .newestFirst
+        queries[1].grouping = .total
+        queries[2].filter.excluded = Array(repeating: "y", count: 17)
+        for query in queries {
+            let work = JobSpecification.grep(GrepJob(query, .delete))
+            #expect(work.problem(id: "j", restarts: false) != nil)
+        }
     }
 
     @Test("failed attempts are delayed, and end the job when they make no progress")

@@ -282,7 +282,8 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
             samples: [
                 GrepOpenMessage(partitions: partitions, after: nil, query: GrepQuery("a.*b")),
                 GrepOpenMessage(
-                    partitions: partitions, after: record.key, query: GrepQuery("x|y")),
+                    partitions: partitions, after: GrepPosition(key: record.key),
+                    query: GrepQuery("x|y")),
                 GrepOpenMessage(
                     partitions: partitions, after: nil,
                     position: GrepPosition(key: record.key, line: 9, matchingLines: 1 << 48),

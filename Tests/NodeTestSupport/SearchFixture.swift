@@ -103,7 +103,8 @@ final class SearchFixture {
     ) throws -> (hits: [DocumentHit], last: SearchResultBatch) {
         var search = try SnapshotSearch(
             SearchTask(
-                id: 1, query: query, partitions: partitions, after: after,
+                id: 1, query: query, partitions: partitions,
+                after: after.map { GrepPosition(key: $0) },
                 time: WallTime(milliseconds: 1), snapshot: snapshot, timeout: .seconds(60),
                 maxBytes: query.maxBytes))
         var hits: [DocumentHit] = []

@@ -20,7 +20,7 @@ enum ImportGraph {
         "DataTypes": core,
         "Gossip": core,
         "JSON": core,
-        "Documents": json,
+        "Documents": json.union(["CVectors"]),
         "Compression": ["CCompression", "CZlib", "Synchronization"],
         "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors"]),
         "Storage": core.union(system).union(["GrepvineCompression"]),
@@ -36,7 +36,7 @@ enum ImportGraph {
         "Services": replication,
         "Engine": features,
         "Frontends": engine,
-        "HTTP": engine,
+        "HTTP": engine.union(["GrepvineCompression"]),
         "Scripting": core.union([
             "GrepvineDataTypes", "GrepvineTransport", "GrepvineReplication", "CLua",
         ]),
@@ -47,7 +47,7 @@ enum ImportGraph {
         "Simulation": nodeModules,
         "Commit": [],
         "Tools": lowerLayers.union(system).union(["GrepvineClient", "GrepvineReports", "CZlib"])
-            .union(["Foundation", "FoundationEssentials"]),
+            .union(["GrepvineCompression", "Foundation", "FoundationEssentials"]),
         "grepvine": nodeModules.union(system).union(["GrepvineTools"])
             .union(["GrepvineClient", "GrepvineScripting", "GrepvineServer", "CCurl", "CZlib"])
             .union(["CWebConsole", "Foundation", "FoundationEssentials"]),

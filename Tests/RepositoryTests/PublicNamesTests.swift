@@ -27,6 +27,7 @@ struct PublicNamesTests {
     /// The public top-level names of the client's modules. Add one only if applications need it.
     private static let clientNames = """
         GrepEncodings GrepEvent GrepFilter GrepHit GrepQuery GrepStream GrepSummary
+        GrepCount GrepGrouping
         GrepvineAddress GrepvineClient GrepvineClientConfiguration GrepvineCredentials
         GrepvineFailure GrepvineMember GrepvineSecretKey GrepvineTLSConfiguration withClient
         GrepvineBatchResult GrepvineCondition GrepvineConsistency GrepvineContentType
@@ -38,7 +39,7 @@ struct PublicNamesTests {
         GrepvineSpan GrepvineSpanAttribute GrepvineTracer
         GrepvineFinishedSpan GrepvineSpanBatch GrepvineSpanSink
         GrepvineChange GrepvineCheckpoint GrepvineFeed GrepvineFeedEvent
-        GrepvineFeedStart GrepvineGap
+        GrepvineFeedStart GrepvineGap GrepvineTop
         """.split(whereSeparator: \.isWhitespace).map(String.init)
 
     @Test("the client and the modules below it export only the listed names")

@@ -83,9 +83,15 @@ struct ChangeMatchTests {
         let keys = Self.fill(fixture, &random)
         var onlyPath = GrepQuery("")
         onlyPath.filter.jsonPath = #"$.level == "error""#
+        var filtered = GrepQuery("")
+        (filtered.filter.required, filtered.filter.excluded) = (["error"], ["level"])
+        var acrossChunks = GrepQuery("f59")
+        acrossChunks.filter.required = ["f10", "f30", "level"]
         let queries =
             (Self.patterns + Self.patterns).map { Self.query($0, &random) }
-            + Self.patterns.dropLast(5).map { GrepQuery($0) } + [onlyPath, .listingKeys()]
+            + Self.patterns.dropLast(5).map { GrepQuery($0) } + [
+                onlyPath, filtered, acrossChunks, .listingKeys(),
+            ]
         fixture.follow(queries)
         let expected = try queries.map(fixture.grep)
         #expect(expected.count { !$0.isEmpty } > 35)

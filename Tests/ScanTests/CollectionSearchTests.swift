@@ -105,6 +105,32 @@ struct CollectionSearchTests {
         #expect(try counts("c") { $0.target = .keys } == ["c 1"])
     }
 
+    @Test("required and excluded patterns select entire collections", arguments: types, [2, 40])
+    func conditions(_ type: String, count: Int) throws {
+        let xz = String(decoding: ValueEncoding.base64.encode(ValueEncoding.xz), as: UTF8.self)
+        let rest = Self.filler(count) + [#"{"name":"alice"}"#]
+        var commands = Self.store(["admin"] + rest, as: type)
+        commands += Self.store(rest, as: type, key: "d")
+        commands += Self.store([xz] + rest, as: type, key: "x")
+        let fixture = Self.fixture(commands)
+        func counts(_ query: GrepQuery, from position: GrepPosition? = nil) throws -> [String] {
+            let hits = try Self.hits(query, fixture, from: position)
+            #expect(try hits == Self.hits(query, fixture, withIndex: false, from: position))
+            return hits.map { "\($0.key) \($0.matchingLines)" }
+        }
+        var query = GrepQuery("admin")
+        query.filter.required = ["alice"]
+        #expect(try counts(query) == ["c 1", "x 0"])
+        (query.pattern, query.filter.required) = ("alice", ["admin"])
+        #expect(try counts(query) == ["c 1", "x 0"])
+        (query.filter.required, query.filter.excluded) = ([], ["admin"])
+        #expect(try counts(query, from: GrepPosition(key: "c", line: 1)) == ["d 1", "x 0"])
+        query.filter.jsonPath = "$.name"
+        #expect(try counts(query) == ["d 1", "x 0"])
+        (query.pattern, query.output) = ("absent", .keysWithoutMatch)
+        #expect(try counts(query) == ["d 1", "x 0"])
+    }
+
     @Test(
         "a chunked collection gives the hits of its text stored as one string",
         arguments: ["list", "set", "hash", "zset"])

@@ -269,5 +269,26 @@ struct DecodingTests {
         var query = GrepQuery("^k101$")
         query.target = .keys
         #expect(try Self.hits(query, fixture).map(\.key) == ["@db1/k101", "k101"])
+        query.pattern = ""
+        (query.filter.required, query.filter.excluded) = (["k10"], ["101"])
+        #expect(try Self.hits(query, fixture).map(\.key) == ["k100"])
+    }
+
+    @Test("required and excluded patterns see every form of a value")
+    func conditions() throws {
+        let texts = [#""Zo\u00eb""#, #"Zoë "M\u00fcller""#, "nobody"].map { Self.letter + $0 }
+        var values = texts.map { Array($0.utf8) }
+        for encoding in [ValueEncoding.zlib, .base64] {
+            for text in texts { values.append(encoding.encode(text)) }
+        }
+        values.append(Array(ValueEncoding.gzip.encode("Zoë\n" + Self.letter).dropLast(10)))
+        let fixture = Self.fixture(values)
+        for var query in [GrepQuery("Dear"), GrepQuery(""), GrepQuery.listingKeys()] {
+            (query.filter.required, query.filter.excluded) = (["Zoë", "customer"], ["Müller"])
+            let hits = try Self.hits(query, fixture)
+            #expect(hits.map(\.key) == ["k100", "k103", "k106", "k109"])
+            #expect(hits.last?.matchingLines == 0, "an unreadable value is only reported")
+            #expect(try TrigramPlan(query).description.contains("index, for --and: "))
+        }
     }
 }

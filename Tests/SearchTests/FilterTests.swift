@@ -113,7 +113,7 @@ struct FilterTests {
 
     @Test(
         "a malformed conjunction of JSON paths is rejected",
-        arguments: ["$ &&", "&& $", "$ & $", "$ $", "$.a == 1 $.b", "$.a == 1 || $.b", "$ && x"])
+        arguments: ["$ &&", "&& $", "$ & $", "$ $", "$.a == 1 $.b", "$.a == 1 | $.b", "$ && x"])
     func badConjunctions(_ text: String) {
         #expect(throws: PatternError.self) { try JSONFilter(text) }
     }

@@ -64,10 +64,10 @@ struct HitMergerTests {
             merger.finish(source)
             merger.discardBuffered(source)
         }
-        #expect(merger.lastKey == "a")
+        #expect(merger.last?.key == "a")
         merger.addSource()
         merger.append([hit("a"), hit("c")], from: 2)
-        #expect(drain(&merger) == ["c"] && merger.lastKey == "c")
+        #expect(drain(&merger) == ["c"] && merger.last?.key == "c")
     }
 
     @Test("hits that a source delivers out of order are dropped")

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineDocuments
 import Testing
 
 @testable import GrepvineSearch
@@ -90,11 +91,22 @@ struct JSONFilterTests {
         for document in documents { document.withUnsafeBytes { sample.add($0) } }
         var (accepted, withStrings) = (0, 0)
         for round in 0..<200 {
-            let text = (0...round % 3 / 2).map { _ in generator.path() }.joined(separator: "&&")
+            let parts = (0...round % 3 / 2).map { _ in generator.path() }
+            let (isOr, isNegated) = (round % 4 < 2, round % 7 == 0)
+            let inner = parts.joined(separator: isOr ? "||" : "&&")
+            let text = isNegated ? "!(\(inner))" : inner
             var filter = try JSONFilter(text)
             if round % 2 == 0 { filter.adapt(to: sample) }
+            let paths = filter.paths
+            func holds(_ tree: JSONTree) -> Bool {
+                // The parser turns != on a singular path into the negation of ==.
+                let results = zip(parts, paths).map { part, path in
+                    tree.satisfies(path) != (path.isSingular && part.contains("!="))
+                }
+                return (isOr ? results.contains(true) : !results.contains(false)) != isNegated
+            }
             for (document, tree) in zip(documents, trees) {
-                let expected = tree.map { filter.paths.allSatisfy($0.satisfies) } ?? false
+                let expected = tree.map(holds) ?? false
                 let isMatch = filter.matches(document.span.bytes)
                 #expect(isMatch == expected, "\(text) \(String(decoding: document, as: UTF8.self))")
                 guard expected else { continue }
@@ -113,7 +125,9 @@ struct JSONFilterTests {
     @Test(
         "a filter requires its member names and the values that it tests for equality",
         arguments: [
-            ("$.a..b[0].* == 'x/y'", [#""x/y""#, #""b""#, #""a""#]), ("$.a != 'x'", [#""a""#]),
+            ("$.a..b[0].* == 'x/y'", [#""x/y""#, #""b""#, #""a""#]), ("$.a != 'x'", []),
+            ("!(!$.a || $.b)", [#""a""#]), ("$.a || !$.b", []), ("$.a < 1 || $.a > 2", [#""a""#]),
+            ("search($, 'xyz')", ["xyz"]), ("search($, '(?i)xyz')", []),
             ("$.a == true && $.a == null", ["true", "null", #""a""#]), ("$[*] == 100", []),
             (#"$['"'] == '\\'"#, []), ("$ >= 'x'", []),
         ] as [(String, [String])])

@@ -65,9 +65,9 @@ enum JSONTree {
         case (.scalar(.text(let left)), .text(let right)):
             let order = left == right ? 0 : left.lexicographicallyPrecedes(right) ? -1 : 1
             return comparison.holds(order, 0)
-        case (.scalar(.null), .null): return comparison == .equal
+        case (.scalar(.null), .null): return comparison.holds(0, 0)
         case (.scalar(.bool(let left)), .bool(let right)) where left == right:
-            return comparison == .equal
+            return comparison.holds(0, 0)
         default: return comparison == .notEqual
         }
     }

@@ -158,7 +158,7 @@ extension ChangeQuery {
     fileprivate func check() throws(Failure) {
         try Key.checkPrefix(grep?.keyPrefix ?? prefix)
         guard let grep else { return }
-        try grep.filter.checkSize()
+        try grep.checkLimits()
         let properties = [
             ("limit", grep.limit != nil), ("cursor", grep.cursor != nil),
             ("maxBytes", grep.maxBytes != nil), ("maxReplyBytes", grep.maxReplyBytes != nil),
@@ -166,20 +166,5 @@ extension ChangeQuery {
         ]
         guard let (name, _) = properties.first(where: \.1) else { return }
         throw Failure(.badRequest, "the query of a followed grep must not set \(name)")
-    }
-}
-
-extension DocumentFilter {
-    fileprivate func checkSize() throws(Failure) {
-        guard globs.count <= Self.maxGlobs else {
-            throw Failure(
-                .tooLarge, "the query has \(globs.count) globs, the limit is \(Self.maxGlobs)")
-        }
-        for text in globs + [jsonPath ?? ""] where text.utf8.count > Self.maxTextLength {
-            throw Failure(
-                .tooLarge,
-                "a glob or JSON path is \(text.utf8.count) bytes, the limit is"
-                    + " \(Self.maxTextLength)")
-        }
     }
 }

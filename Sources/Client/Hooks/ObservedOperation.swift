@@ -9,7 +9,7 @@ final class ObservedOperation: Sendable {
         case get, set, delete, expire, persist, ttl, increment, update
         case getMany, setMany, deleteMany, getOrCompute
         case acquireLease, renewLease, releaseLease
-        case grep, keys, changes, follow, members
+        case grep, keys, changes, follow, members, top
     }
 
     /// The operation on whose behalf the current task sends requests.

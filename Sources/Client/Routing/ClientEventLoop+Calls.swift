@@ -109,9 +109,12 @@ extension ClientEventLoop {
         link.health.recordCall(at: now)
         if link.health.silentSince == nil { checkLiveness(at: link.health.nextPing) }
         if call.opensFeed { call.tried.append(link.address) }
+        var floor = call.timestampFloor
+        // The versions of a batch must exceed those that another node gave to the one before it.
+        if case .ingest = request { floor = clock.latest }
         let header = FrameHeader(
             kind: FrameKind.request.rawValue, requestID: lastRequestID, epoch: topology?.epoch ?? 0,
-            clock: call.timestampFloor?.rawValue ?? 0,
+            clock: floor?.rawValue ?? 0,
             deadline: Self.wireDeadline(call.deadline - now), trace: call.trace)
         unsafe writer.withBytes { unsafe connection.output.appendFrame(header, body: $0) }
         markDirty(link)

@@ -95,8 +95,8 @@ extension TypedRequest<KeyPlacement> {
 }
 
 extension TypedRequest<PrefixStatistics> {
-    static func statistics(of prefix: [UInt8]) -> Self {
-        Self(.statistics(StatisticsQuery(prefix: prefix))) {
+    static func statistics(_ query: StatisticsQuery) -> Self {
+        Self(.statistics(query)) {
             if case .statistics(let statistics) = $0 { statistics } else { nil }
         }
     }

@@ -35,7 +35,7 @@ extension GrepSummary {
             switch IncompleteReason.allCases.first(where: reasons.contains) {
             case .unreachable?, nil: .unavailable
             case .deadline?: .timedOut
-            case .bytes?: .tooLarge
+            case .bytes?, .groups?: .tooLarge
             case .overloaded?: .overloaded
             case .stale?: .stale
             case .unreadable?: .badValue
@@ -44,6 +44,7 @@ extension GrepSummary {
     }
 
     var gapDescription: String {
+        if missing.isEmpty, reasons.contains(.groups) { return "too many or too long groups" }
         let values = "\(unreadableValues) unreadable \(unreadableValues == 1 ? "value" : "values")"
         guard !coversAllPartitions else { return values }
         let suffix = unreadableValues > 0 ? "; \(values)" : ""

@@ -10,7 +10,7 @@ public enum GrepEvent: Hashable, Sendable {
 }
 
 extension Client {
-    /// Searches the documents of the whole cluster and streams the hits in key order.
+    /// Searches the documents of the whole cluster and streams the hits in the query's order.
     ///
     /// Nothing is sent until iteration starts. Leaving the loop early stops the search on every
     /// node. Check the summary's `isComplete`: partitions and values that could not be searched are
@@ -40,7 +40,7 @@ extension Client {
     }
 }
 
-/// An asynchronous sequence of grep hits in key order, followed by one summary.
+/// An asynchronous sequence of grep hits, followed by one summary.
 ///
 /// The stream prefetches one batch, so a slow consumer slows the search down and memory use stays
 /// bounded.
@@ -49,7 +49,7 @@ public struct GrepStream: AsyncSequence, Sendable {
     public typealias Element = GrepEvent
 
     let client: Client
-    let query: GrepQuery
+    var query: GrepQuery
     let timeout: Duration
     /// The session that supplies minimum versions for the query and records the hits, if any.
     var session: Session?
@@ -74,6 +74,25 @@ public struct GrepStream: AsyncSequence, Sendable {
                 return nil
             }
         }
+    }
+
+    /// Counts the hits at their owners instead of fetching them. The query's `limit` applies to the
+    /// groups. An incomplete count throws as `hits` does, with `tooLarge` for too many groups.
+    public func counts(by grouping: GrepGrouping) async throws -> [GrepCount] {
+        var stream = self
+        stream.query.grouping = grouping
+        var events = stream.makeAsyncIterator()
+        guard case .summary(let summary)? = try await events.next() else {
+            throw GrepvineFailure.unexpectedResponse
+        }
+        try summary.checkComplete()
+        return summary.counts
+    }
+
+    /// Returns the number of matching lines, or of what else the query's `output` names. It throws
+    /// if the count is incomplete.
+    public func total() async throws -> Int {
+        try await counts(by: .total).reduce(0) { $0 + $1.count }
     }
 
     /// An iterator over one execution of the query. Discarding it stops the search.

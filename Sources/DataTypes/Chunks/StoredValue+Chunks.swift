@@ -36,7 +36,7 @@ extension StoredValue {
     }
 
     /// The size of all elements in bytes, including those in chunks.
-    var totalSize: Int {
+    package var totalSize: Int {
         switch contentType {
         case .chunkedList: ChunkedList(of: self)?.bytes ?? bytes.count
         case .chunkedStream:

@@ -1,4 +1,4 @@
-/// The grep result for one document (the value of one key). Hits are returned in key order.
+/// The grep result for one document (the value of one key).
 public struct GrepHit: Hashable, Sendable {
     /// A matching line or a context line of a document.
     public struct Line: Hashable, Sendable {
@@ -35,6 +35,8 @@ public struct GrepHit: Hashable, Sendable {
     public var key: GrepvineKey
     /// The version of the document that was searched.
     public var version: GrepvineVersion
+    /// The time at which that version was written.
+    public var time: GrepvineTime { version.clock.wall }
     /// The number of matching lines, up to `GrepQuery.limitPerDocument`.
     public var matchingLines: Int
     /// The number of individual matches in the matching lines. It is 0 unless the query's output is

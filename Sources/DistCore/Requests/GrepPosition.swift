@@ -1,15 +1,35 @@
 /// The position at which a paginated grep resumes: the last result of the previous page (rule G1).
 package struct GrepPosition: Hashable, Sendable {
     package var key: Key
+    /// The document's `GrepQuery.Order.rank`.
+    package var rank: UInt64
     /// The number of the last matching line returned from this document; 0 if the document has no
     /// further matches.
     package var line: Int
     /// How many matching lines of this document were returned on all pages so far.
     package var matchingLines: Int
 
-    package init(key: Key, line: Int = 0, matchingLines: Int = 0) {
-        self.key = key
+    package init(key: Key, rank: UInt64 = 0, line: Int = 0, matchingLines: Int = 0) {
+        (self.key, self.rank) = (key, rank)
         self.line = line
         self.matchingLines = matchingLines
+    }
+}
+
+extension GrepPosition {
+    /// Returns whether this position's document comes before that of `other`.
+    package func precedes(_ other: GrepPosition) -> Bool { (rank, key) < (other.rank, other.key) }
+}
+
+extension GrepQuery.Order {
+    /// Returns the rank of a document that was written at `clock`. Hits are ordered by rank, and
+    /// then by key.
+    @inline(__always)
+    package func rank(of clock: HybridTimestamp) -> UInt64 {
+        switch self {
+        case .key: 0
+        case .oldestFirst: clock.rawValue
+        case .newestFirst: ~clock.rawValue
+        }
     }
 }

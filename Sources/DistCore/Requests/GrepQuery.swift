@@ -77,6 +77,16 @@ public struct GrepQuery: Hashable, Sendable {
         public init?(_ text: some StringProtocol) { self.init(rawValue: text.uppercased()) }
     }
 
+    /// The order of the hits. Documents that were written together are in key order.
+    public enum Order: UInt8, Sendable {
+        /// Ascending keys.
+        case key = 0
+        /// The time of the last write, ascending (`--sort modified`).
+        case oldestFirst = 1
+        /// The time of the last write, descending (`--sortr modified`).
+        case newestFirst = 2
+    }
+
     /// The regular expression to search for, or a literal string if `options.isLiteral` is set.
     public var pattern: String
     /// The matching options. All are off by default.
@@ -85,6 +95,12 @@ public struct GrepQuery: Hashable, Sendable {
     public var target = Target.values
     /// The information to return for each document. The default is `lines`.
     public var output = Output.lines
+    /// The order of the hits. The default is `key`. A document that is overwritten during a search
+    /// by time changes its place, and so may be returned twice or not at all.
+    public var order = Order.key
+    /// Replaces the hits with `GrepSummary.counts`. `limit` then applies to the groups, and the
+    /// query takes no cursor or order. The default, nil, returns hits.
+    public var grouping: GrepGrouping?
     /// How to search documents that contain a NUL byte. The default is `text`.
     public var binary = BinaryMode.text
     /// The number of context lines before each matching line (`-B`). The default is 0.
@@ -168,22 +184,29 @@ extension GrepQuery {
     /// The maximum total length of the keys in `atLeast`: 1 MiB.
     public static let maxKeyVersionBytes = 1 << 20
 
-    /// The reason why the query does not suit its target; nil if it does.
+    /// The reason why the query does not suit its target or its grouping; nil if it does.
     package var targetProblem: String? {
+        if options.searchesAllOwners, order != .key || grouping != nil {
+            return "a search of all owners returns only hits in key order"
+        }
+        if let problem = grouping?.problem(in: self) { return problem }
         if target == .keys, filter.jsonPath != nil {
             return "a search of key names takes no JSON path"
         }
         guard target == .unreadableValues,
-            !pattern.isEmpty || output != .keys || options.inverted || filter.jsonPath != nil
+            !pattern.isEmpty || output != .keys || options.inverted || filter.examinesContent
         else { return nil }
         return "a list of unreadable values has only keys, and takes no pattern or JSON path"
     }
 
     /// Throws `badRequest` if a count is negative or the target does not suit the query, and
-    /// `tooLarge` if `atLeast` exceeds a limit.
+    /// `tooLarge` if `filter` or `atLeast` exceeds a limit.
     package func checkLimits() throws(Failure) {
         if let targetProblem {
             throw Failure(.badRequest, "\(targetProblem); nothing was searched")
+        }
+        if let problem = filter.sizeProblem {
+            throw Failure(.tooLarge, "\(problem); nothing was searched")
         }
         let counts: KeyValuePairs<String, Int?> = [
             "contextBefore": contextBefore, "contextAfter": contextAfter, "limit": limit,
@@ -225,6 +248,15 @@ public struct GrepFilter: Hashable, Sendable {
     /// Selects documents that were last written at most this long ago, by the clock of the node
     /// that receives the query. It overrides `notBefore`.
     public var newerThan: Duration?
+    /// Selects documents that were last written before this time.
+    public var before: GrepvineTime?
+    /// Selects documents that were last written more than this long ago. It overrides `before`.
+    public var olderThan: Duration?
+    /// Patterns that must each match a line of the document (`--and`). They follow the query's
+    /// options, except `inverted`. A collection is one document: any element may have the line.
+    public var required: [String] = []
+    /// Patterns that must match no line of the document (`--not`). See `required`.
+    public var excluded: [String] = []
     /// Selects JSON documents in which a path exists (`$.user.name`) or satisfies a comparison
     /// (`$.items[*].price > 10`). Join conditions with `&&` to require all of them. At most
     /// `maxTextLength` bytes are allowed.
@@ -232,11 +264,40 @@ public struct GrepFilter: Hashable, Sendable {
 
     /// The maximum number of `globs`: 64.
     public static let maxGlobs = 64
-    /// The maximum length of each glob and of `jsonPath`: 1,024 bytes of UTF-8.
+    /// The maximum number of `required` and `excluded` patterns together: 16.
+    public static let maxPatterns = 16
+    /// The maximum length of each glob, each pattern and `jsonPath`: 1,024 bytes of UTF-8.
     public static let maxTextLength = 1024
 
     /// Creates a filter that selects every document.
     public init() {}
+
+    /// The required patterns, followed by the excluded ones.
+    package var patterns: [String] { required + excluded }
+
+    /// Whether a condition depends on the searched text.
+    package var examinesContent: Bool { jsonPath != nil || !required.isEmpty || !excluded.isEmpty }
+
+    /// The texts of all conditions.
+    var texts: [String] { [jsonPath ?? ""] + globs + patterns }
+
+    /// The limit that the filter exceeds; nil if there is none.
+    package var sizeProblem: String? {
+        let longest = texts.map(\.utf8.count).max() ?? 0
+        let sizes: [(count: Int, unit: String, limit: Int)] = [
+            (globs.count, "globs", Self.maxGlobs),
+            (patterns.count, "AND and NOT patterns", Self.maxPatterns),
+            (longest, "bytes in one glob, JSON path, AND or NOT pattern", Self.maxTextLength),
+        ]
+        guard let size = sizes.first(where: { $0.count > $0.limit }) else { return nil }
+        return "the query has \(size.count) \(size.unit), the limit is \(size.limit)"
+    }
+
+    /// Replaces the relative ages with the times that they mean at `now`.
+    package mutating func resolveAges(at now: WallTime) {
+        if let age = newerThan.take() { notBefore = now + (.zero - age) }
+        if let age = olderThan.take() { before = now + (.zero - age) }
+    }
 }
 
 /// The final status of a grep: its coverage, its statistics and the cursor for the next page. Check
@@ -260,6 +321,9 @@ public struct GrepSummary: Hashable, Sendable {
         /// Some values were recognised as compressed but could not be searched. No partition is
         /// missing for this reason, and a retry gives the same result.
         case unreadable = 5
+        /// A count exceeded `GrepGrouping.maxGroups` or `maxBytes`, or met a value longer than
+        /// `maxValueLength`. Groups are missing, and the counts are lower bounds.
+        case groups = 6
 
         /// A stable, machine-readable name, equal to the name of the case.
         package var name: String {
@@ -270,6 +334,7 @@ public struct GrepSummary: Hashable, Sendable {
             case .overloaded: "overloaded"
             case .stale: "stale"
             case .unreadable: "unreadable"
+            case .groups: "groups"
             }
         }
     }
@@ -282,6 +347,12 @@ public struct GrepSummary: Hashable, Sendable {
     /// The number of keys in this page's range whose values were recognised as compressed but could
     /// not be searched in full. `GrepQuery.Target.unreadableValues` lists them.
     public var unreadableValues = 0
+    /// The result of a query with a `grouping`: the largest count first, or the earliest interval.
+    /// Equal counts are in the order of their values. Only `total` can have a count of 0.
+    public var counts: [GrepCount] = []
+    /// The number of matching documents and elements in which the JSON path of a `grouping`
+    /// selected no value.
+    public var ungrouped = 0
     /// Partitions that were not searched completely.
     package var missing: [Partition] = []
     /// The number of partitions, out of 1,024, that were not searched completely.

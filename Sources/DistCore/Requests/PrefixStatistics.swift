@@ -3,8 +3,17 @@ package struct StatisticsQuery: Hashable, Sendable {
     package var prefix: [UInt8]
     /// The limits of the user who sent the query; nil if there are none.
     package var restriction: GrepRestriction?
+    /// The number of rows in each table of the ranking; 0 for no ranking.
+    package var limit: Int
+    /// Whether the stored keys are counted. If not, the result has only the hot keys.
+    package var includesSizes: Bool
 
-    package init(prefix: [UInt8]) { self.prefix = prefix }
+    package static let limits = 1...100
+
+    package init(prefix: [UInt8], limit: Int = 0, includesSizes: Bool = true) {
+        (self.prefix, self.includesSizes) = (prefix, includesSizes)
+        self.limit = min(limit, Self.limits.upperBound)
+    }
 }
 
 /// The number and size of the live keys with a prefix. Each key is counted on one replica.
@@ -30,6 +39,7 @@ package struct PrefixStatistics: Hashable, Sendable {
 
     /// The totals of each content type that occurs, without distinction of chunked collections.
     package var types: [ContentType: Totals] = [:]
+    package var ranking = KeyRanking()
     /// The number of partitions, out of 1,024, whose keys were not counted.
     package var missingPartitions = 0
     /// The reasons that the totals are incomplete; empty if they are complete.

@@ -27,7 +27,7 @@ extension PrometheusRenderer {
             "Grep queries coordinated by this node that gave partial results, by each reason that "
                 + "applied: unreachable (no replica), deadline (timeout), bytes (size limit), "
                 + "overloaded (replicas busy), stale (replicas lack writes), "
-                + "unreadable (values that cannot be decoded).",
+                + "unreadable (values that cannot be decoded), groups (too many to count).",
             by: "reason",
             GrepSummary.IncompleteReason.allCases.map {
                 ($0.name, metrics.incomplete[Int($0.rawValue)])

@@ -19,6 +19,7 @@ extension Node {
         guard let key = request.orderedKey else {
             return start(request, id, deadline: deadline)
         }
+        if id.origin == .client || id.origin == .ingest { context.hotKeys.record(key) }
         if case .trackedGet = request { tracker.open(id.session, nil, &context) }
         var id = id
         id.keyOrderTicket = PerKeySequencer.queueID(of: id.session, key)

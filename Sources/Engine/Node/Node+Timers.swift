@@ -67,6 +67,7 @@ extension Node {
         atomicCommands.recoverFromSilentProposers(&context, &replica)
         access.tick(&context)
         context.tickSpans()
+        context.hotKeys.tick(at: context.now.instant)
         jobs.tick(context, replica)
         handoff.tick(&context)
         dispatchEvents()

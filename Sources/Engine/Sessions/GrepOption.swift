@@ -9,7 +9,7 @@ package struct GrepOption: Sendable {
     package typealias SetBytes = @Sendable (inout GrepQuery, [UInt8]) -> Void
 
     package enum Kind: Sendable {
-        case flag(@Sendable (inout GrepQuery) -> Void)
+        case flag(@Sendable (inout GrepRequestBuilder) -> Void)
         case number(ClosedRange<Int>, SetNumber)
         case bytes(SetBytes)
         /// A key and one of its versions: two arguments in a Redis command, `KEY=VERSION` over
@@ -51,22 +51,40 @@ package struct GrepOption: Sendable {
     static let maxContextLines = 10_000
     static let maxTimeoutMilliseconds = 600_000
     static let maxByteLimit = 1 << 50
+    private static let times = "a duration such as 15m, or a time such as 2026-01-02T03:04:05Z"
+    private static let groupings = "a JSON path, match, prefix or a duration"
+    private static let types: [String: ContentType] = [
+        "bytes": .bytes, "text": .text, "json": .json,
+    ]
 
     package static let table: [GrepOption] = [
         GrepOption("prefix", .bytes { $0.keyPrefix = $1 }),
         GrepOption("glob", .text(addGlob), isRepeatable: true),
         GrepOption("db", .number(0...(DatabaseKeyPrefix.count - 1)) { $0.query.database = $1 }),
-        GrepOption("type", .text(setType)),
+        parsed(
+            "type", "bytes, text or json", { types[$0.lowercased()] },
+            { $0.filter.contentType = $1 }),
         GrepOption("jsonpath", .text(addJSONPath), isRepeatable: true),
-        GrepOption("fixed", .flag { $0.options.isLiteral = true }),
-        GrepOption("ignorecase", .flag { $0.options.ignoresCase = true }),
-        GrepOption("word", .flag { $0.options.wholeWords = true }),
-        GrepOption("invert", .flag { $0.options.inverted = true }),
-        GrepOption("count", .flag { $0.output = .lineCounts }),
-        GrepOption("files", .flag { $0.output = .keys }),
-        GrepOption("raw", .flag { $0.target = .rawValues }),
-        GrepOption("keynames", .flag { $0.target = .keys }),
-        GrepOption("unreadable", .flag { ($0.target, $0.output) = (.unreadableValues, .keys) }),
+        GrepOption("and", .text { $0.filter.required.append($1) }, isRepeatable: true),
+        GrepOption("not", .text { $0.filter.excluded.append($1) }, isRepeatable: true),
+        parsed("newerthan", times, bound, { ($0.filter.newerThan, $0.filter.notBefore) = $1 }),
+        parsed("olderthan", times, bound, { ($0.filter.olderThan, $0.filter.before) = $1 }),
+        order("sort", ["modified": .oldestFirst, "path": .key]),
+        order("sortr", ["modified": .newestFirst]),
+        GrepOption("timestamps", .flag { $0.includesTimes = true }),
+        GrepOption("total", .flag { $0.query.grouping = .total }),
+        parsed("countby", groupings, { GrepGrouping($0) }, { $0.grouping = $1 }),
+        GrepOption("fixed", .flag { $0.query.options.isLiteral = true }),
+        GrepOption("ignorecase", .flag { $0.query.options.ignoresCase = true }),
+        GrepOption("word", .flag { $0.query.options.wholeWords = true }),
+        GrepOption("invert", .flag { $0.query.options.inverted = true }),
+        GrepOption("count", .flag { $0.query.output = .lineCounts }),
+        GrepOption("files", .flag { $0.query.output = .keys }),
+        GrepOption("raw", .flag { $0.query.target = .rawValues }),
+        GrepOption("keynames", .flag { $0.query.target = .keys }),
+        GrepOption(
+            "unreadable",
+            .flag { ($0.query.target, $0.query.output) = (.unreadableValues, .keys) }),
         GrepOption("before", .number(0...maxContextLines) { $0.query.contextBefore = $1 }),
         GrepOption("after", .number(0...maxContextLines) { $0.query.contextAfter = $1 }),
         GrepOption(
@@ -79,7 +97,8 @@ package struct GrepOption: Sendable {
         GrepOption("maxbytes", .number(1...maxByteLimit) { $0.query.maxBytes = $1 }),
         GrepOption("maxreplybytes", .number(1...maxByteLimit) { $0.query.maxReplyBytes = $1 }),
         GrepOption("cursor", .text(maxLength: GrepCursor.maxLength) { $0.cursor = $1 }),
-        GrepOption("consistency", .text(setConsistency)),
+        parsed(
+            "consistency", "one or quorum", { GrepQuery.Consistency($0) }, { $0.consistency = $1 }),
         GrepOption("atleast", .keyVersion { $0.atLeast.append($1) }, isRepeatable: true),
         GrepOption(
             "timeout", .number(1...maxTimeoutMilliseconds) { $0.timeout = .milliseconds($1) }),
@@ -118,23 +137,27 @@ package struct GrepOption: Sendable {
         }
     }
 
-    @Sendable private static func setConsistency(
-        _ query: inout GrepQuery, _ name: String
-    ) throws(GrepOptionError) {
-        guard let level = GrepQuery.Consistency(name) else {
-            throw GrepOptionError("consistency is '\(name)', it must be one or quorum")
+    /// Returns an option whose text is parsed. `expected` describes the valid values.
+    private static func parsed<Value: Sendable>(
+        _ name: String, _ expected: String, _ parse: @escaping @Sendable (String) -> Value?,
+        _ apply: @escaping @Sendable (inout GrepQuery, Value) -> Void
+    ) -> GrepOption {
+        let kind = Kind.text { (query, text) throws(GrepOptionError) in
+            guard let value = parse(text) else {
+                throw GrepOptionError("\(name) is '\(text)', it must be \(expected)")
+            }
+            apply(&query, value)
         }
-        query.consistency = level
+        return GrepOption(name, kind)
     }
 
-    @Sendable private static func setType(
-        _ query: inout GrepQuery, _ name: String
-    ) throws(GrepOptionError) {
-        switch name.lowercased() {
-        case "bytes": query.filter.contentType = .bytes
-        case "text": query.filter.contentType = .text
-        case "json": query.filter.contentType = .json
-        default: throw GrepOptionError("type is '\(name)', it must be bytes, text or json")
-        }
+    private static func order(_ name: String, _ orders: [String: GrepQuery.Order]) -> GrepOption {
+        let expected = orders.keys.sorted().joined(separator: " or ")
+        return parsed(name, expected, { orders[$0.lowercased()] }, { $0.order = $1 })
+    }
+
+    @Sendable private static func bound(_ text: String) -> (Duration?, WallTime?)? {
+        let (age, time) = (DurationFormat.parse(text), WallTime(rfc3339: text))
+        return age == nil && time == nil ? nil : (age, time)
     }
 }

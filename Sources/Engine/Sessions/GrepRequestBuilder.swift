@@ -6,10 +6,13 @@ package import GrepvineJSON
 package struct GrepRequestBuilder {
     package var query = GrepQuery("")
     package var timeout: Duration?
+    package var includesTimes = false
+    private let hasPattern: Bool
     private var seenOptions: [String] = []
 
-    package init(pattern: [UInt8]) throws(GrepOptionError) {
-        query.pattern = try Self.text(pattern, "pattern", maxLength: 1 << 20)
+    package init(pattern: [UInt8]?) throws(GrepOptionError) {
+        hasPattern = pattern != nil
+        query.pattern = try Self.text(pattern ?? [], "pattern", maxLength: 1 << 20)
     }
 
     /// Applies an option given as raw bytes. `value` is nil for a flag without a value.
@@ -19,7 +22,7 @@ package struct GrepRequestBuilder {
         case .flag(let set):
             guard try Self.parseFlag(option.name, value) else { return }
             let target = query.target
-            set(&query)
+            set(&self)
             guard target == .values || target == query.target else {
                 throw GrepOptionError(
                     "raw values, key names and unreadable values are mutually exclusive")
@@ -66,14 +69,25 @@ package struct GrepRequestBuilder {
     package func validated() throws(GrepOptionError) -> GrepRequestBuilder {
         let exclusive = [
             ("count", "files"), ("count", "unreadable"), ("context", "before"),
-            ("context", "after"),
+            ("context", "after"), ("sort", "sortr"), ("total", "countby"),
         ]
         for (one, other) in exclusive
         where seenOptions.contains(one) && seenOptions.contains(other) {
             throw GrepOptionError("\(one) and \(other) are mutually exclusive")
         }
         if let problem = query.targetProblem { throw GrepOptionError(problem) }
+        guard hasPattern || testsContent || query.grouping != nil else {
+            throw GrepOptionError("pattern is required")
+        }
+        if let problem = query.filter.sizeProblem { throw GrepOptionError(problem) }
+        if query.filter.patterns.contains("") { throw GrepOptionError("'and' or 'not' is empty") }
+        if query.grouping == .match, query.output == .keys {
+            throw GrepOptionError("a count by match cannot count documents")
+        }
         var request = self
+        if query.grouping != nil, query.pattern.isEmpty, query.filter.jsonPath != nil {
+            request.query.output = .keys
+        }
         request.query.keyPrefix = try stored(query.keyPrefix)
         return request
     }
@@ -86,6 +100,11 @@ package struct GrepRequestBuilder {
             throw GrepOptionError("key or prefix is \(name.count) bytes, the limit is \(limit)")
         }
         return prefix + name
+    }
+
+    /// Whether the request selects documents by a pattern or a JSON path.
+    package var testsContent: Bool {
+        !query.pattern.isEmpty || ["jsonpath", "and", "not"].contains(where: has)
     }
 
     /// Returns whether the request has the option with this name.

@@ -15,7 +15,7 @@ extension RPCSession {
 
     /// Returns whether a request that holds `size` bytes waits for the next `TimeSlice`.
     func mustYield(before request: Request?, size: Int, _ node: borrowing Node) -> Bool {
-        guard node.context.slice.isOver else { return false }
+        guard !hasTurn, node.context.slice.isOver else { return false }
         guard case .atomic(let key, let command)? = request else {
             return size > TimeSlice.quickSize
         }

@@ -37,6 +37,8 @@ package struct RPCSession {
     /// True if the node had no capacity for the next request. The caller must call `receive` again
     /// when capacity is available.
     package private(set) var isThrottled = false
+    /// Whether the next request has waited for this slice. It starts even if decoding takes it all.
+    private(set) var hasTurn = false
     /// Tracks the cold values that must be loaded from disk before the next frames are handled.
     package var coldValueWait = ColdValueWait()
     /// Number of upcoming frames that have already been checked for cold values.
@@ -106,6 +108,7 @@ package struct RPCSession {
     ) {
         // Direct writes reach the store without `Node.handle`.
         defer { node.publishChanges() }
+        hasTurn = isThrottled && !node.context.slice.isOver
         (isThrottled, readTime) = (false, coldValueWait.readTime(now: node.now.instant))
         // Check the output size too: a small request can have a large reply, and replica reads
         // reply immediately.
@@ -364,6 +367,7 @@ package struct RPCSession {
             }
             trackValueSize(size, for: header.requestID)
         }
+        hasTurn = false
         pendingRequests += 1
         guard var request else {
             let failure = Failure(.badRequest, "cannot decode the request; nothing was executed")

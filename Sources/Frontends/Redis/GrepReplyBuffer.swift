@@ -4,6 +4,7 @@ import GrepvineDistCore
 /// so the reply cannot be streamed.
 final class GrepReplyBuffer {
     let query: GrepQuery
+    let includesTimes: Bool
     private let started: Instant
     private(set) var hits = HitList()
     /// Estimated size of the reply in bytes.
@@ -16,8 +17,8 @@ final class GrepReplyBuffer {
     private(set) var summary: GrepSummary?
     private(set) var elapsed = Duration.zero
 
-    init(_ query: GrepQuery, started: Instant) {
-        self.query = query
+    init(_ query: GrepQuery, includesTimes: Bool, started: Instant) {
+        (self.query, self.includesTimes) = (query, includesTimes)
         self.started = started
     }
 
@@ -70,19 +71,23 @@ final class GrepReplyBuffer {
     }
 
     /// Records the summary. If the reply was truncated, `cursor` encodes the position after the
-    /// last document or line included.
-    func finish(_ summary: GrepSummary, now: Instant, cursor: (GrepPosition) -> String?) {
+    /// last document or line included. Groups beyond `capacity` bytes make the count incomplete.
+    func finish(
+        _ summary: GrepSummary, capacity: Int, now: Instant, cursor: (GrepPosition) -> String?
+    ) {
         var summary = summary
         if isTruncated {
             summary.limitReached = true
             let last = hits.entries.last?.totals
-            summary.cursor =
-                last == nil && query.cursor != nil
-                ? query.cursor
-                : cursor(
-                    GrepPosition(
-                        key: hits.lastKey ?? Key([]), line: lastLine,
-                        matchingLines: lastLine > 0 ? last?.matchingLines ?? 0 : 0))
+            var position = hits.lastPosition(in: query.order) ?? GrepPosition(key: Key([]))
+            position.line = lastLine
+            position.matchingLines = lastLine > 0 ? last?.matchingLines ?? 0 : 0
+            summary.cursor = last == nil && query.cursor != nil ? query.cursor : cursor(position)
+        }
+        size += summary.counts.reduce(0) { $0 + Self.size(of: $1) }
+        while size > capacity, query.grouping != .total, let group = summary.counts.popLast() {
+            size -= Self.size(of: group)
+            summary.reasons.insert(.groups)
         }
         self.summary = summary
         elapsed = now - started
@@ -102,6 +107,8 @@ final class GrepReplyBuffer {
         let copies = hit.lineCount + (hit.totals.encodings.isEmpty ? 1 : 2)
         return (hit.keyLength + overhead) * copies + hit.textLength
     }
+
+    private static func size(of group: GrepCount) -> Int { group.value.count + 32 }
 
     /// Bytes added to the size of each line, apart from the key.
     private static let overhead = 64

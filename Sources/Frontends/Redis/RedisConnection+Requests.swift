@@ -354,9 +354,11 @@ extension RedisConnection {
         grepBytes += grep.size - before
         if grep.isTruncated, !wasTruncated { node.context.metrics.grep.repliesTruncated += 1 }
         if let summary = batch.summary {
-            grep.finish(summary, now: node.now.instant) {
+            grepBytes -= grep.size
+            grep.finish(summary, capacity: Self.maxGrepBytes - grepBytes, now: node.now.instant) {
                 node.greps.cursor(at: $0, of: grep.query, node.context)
             }
+            grepBytes += grep.size
             _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
             return flush(&output, node: &node)
         }

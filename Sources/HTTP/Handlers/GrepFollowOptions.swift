@@ -15,7 +15,9 @@ struct GrepFollowOptions {
     ]
 
     /// The options of a grep that bound or refine a single search.
-    private static let incompatible = ["limit", "maxreplybytes", "timeout", "atleast"]
+    private static let incompatible = [
+        "limit", "maxreplybytes", "timeout", "atleast", "sort", "sortr", "total", "countby",
+    ]
 
     /// Takes the parameter if it is one of these options, and returns whether it is.
     mutating func take(_ parameter: HTTPParameter) throws(GrepOptionError) -> Bool {

@@ -48,16 +48,13 @@ extension GrepRequestBuilder {
     }
 
     private static let pattern = "pattern"
-    private static let missingPattern = GrepOptionError("pattern is required")
 
     init(_ members: [JSONValue.Member]) throws(GrepOptionError) {
-        guard let pattern = members.first(where: { $0.name == Self.pattern }) else {
-            throw Self.missingPattern
+        let pattern = members.first { $0.name == Self.pattern }?.value
+        if let pattern, pattern.string == nil {
+            throw GrepOptionError("pattern must be a string, got \(pattern.kind)")
         }
-        guard case .text(let text) = pattern.value else {
-            throw GrepOptionError("pattern must be a string, got \(pattern.value.kind)")
-        }
-        try self.init(pattern: Array(text.utf8))
+        try self.init(pattern: (pattern?.string).map { Array($0.utf8) })
         for member in members where member.name != Self.pattern {
             try set(try Self.option(member.name), member.value)
         }
@@ -66,12 +63,11 @@ extension GrepRequestBuilder {
 
     private init(_ parameters: [HTTPParameter]) throws(GrepOptionError) {
         let patterns = parameters.filter { $0.name == Array(Self.pattern.utf8) }
-        guard let pattern = patterns.first else { throw Self.missingPattern }
-        guard patterns.count == 1 else {
+        guard patterns.count <= 1 else {
             throw GrepOptionError("pattern is specified more than once")
         }
-        try self.init(pattern: pattern.value)
-        for parameter in parameters where parameter != pattern {
+        try self.init(pattern: patterns.first?.value)
+        for parameter in parameters where parameter != patterns.first {
             let name = String(decoding: parameter.name.prefix(64), as: UTF8.self)
             try set(try Self.option(name), parameter.value)
         }

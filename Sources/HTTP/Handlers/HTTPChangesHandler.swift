@@ -25,9 +25,9 @@ struct HTTPChangesHandler: HTTPHandler {
     static let limits = 1...Int(Int32.max)
 
     /// Creates the handler of a followed grep.
-    init(_ query: ChangeQuery) {
+    init(_ query: ChangeQuery, includesTimes: Bool) {
         (self.query, follows) = (query, true)
-        encoder = ChangeJSONLinesEncoder(query.grep?.output ?? .lines)
+        encoder = ChangeJSONLinesEncoder(query.grep?.output ?? .lines, includesTimes: includesTimes)
     }
 
     /// Creates the handler of `/v1/changes`.

@@ -27,13 +27,14 @@ struct HTTPGrepHandler: HTTPHandler {
         var follow = GrepFollowOptions()
         let parsed = try GrepRequestBuilder(call, follow: &follow)
         if let followed = try follow.query(following: parsed) {
-            let handler = HTTPChangesHandler(followed)
+            let handler = HTTPChangesHandler(followed, includesTimes: parsed.includesTimes)
             successor = handler
             return handler.endBody(&call, &node, &output)
         }
         var query = parsed.query
         query.restriction = call.caller.grepRestriction
-        encoder = GrepJSONLinesEncoder(query.output)
+        encoder = GrepJSONLinesEncoder(query.output, includesTimes: parsed.includesTimes)
+        encoder.grouping = query.grouping
         call.submit(.grep(query), deadline: parsed.timeout, &node)
     }
 

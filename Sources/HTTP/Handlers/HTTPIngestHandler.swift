@@ -58,7 +58,8 @@ struct HTTPIngestHandler: HTTPHandler {
         let name = String(type.prefix { $0 != ";" && $0 != " " })
         splitter = DocumentSplitter(
             maxDocumentSize: node.context.limits.maxValueSize,
-            acceptsArrays: !["ndjson", "jsonl", "jsonlines"].contains { name.hasSuffix($0) })
+            acceptsArrays: !["ndjson", "jsonl", "jsonlines"].contains { name.hasSuffix($0) },
+            isText: template.isText)
     }
 
     mutating func receive(
@@ -129,7 +130,11 @@ struct HTTPIngestHandler: HTTPHandler {
         if let failure { throw failure }
         guard isSplit else { return }
         if result.rejected > 0 { logRejections(call, &node) }
-        if result.stored == 0, result.rejected > 0 { throw .allRejected(result) }
+        let needsHint = result.isWrongFormat && !template.isText
+        if needsHint {
+            result = IngestResult(rejected: result.rejected, errors: [result.errors[0]])
+        }
+        if result.stored == 0, result.rejected > 0 { throw .allRejected(result, hints: needsHint) }
         guard idempotent?.complete(result, &call, &node) == nil else { return }
         respond(result, isRepeated: false, &call, &node, &output)
     }

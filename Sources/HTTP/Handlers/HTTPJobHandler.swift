@@ -13,7 +13,7 @@ struct HTTPJobHandler: HTTPHandler {
     /// The grep options that select documents. The others shape or limit a reply.
     static let options = [
         "prefix", "glob", "db", "type", "jsonpath", "fixed", "ignorecase", "word", "invert",
-        "raw", "keynames", "unreadable",
+        "raw", "keynames", "unreadable", "and", "not", "newerthan", "olderthan",
     ]
     /// The valid values of `ttl_ms`.
     static let lifetimes = 1...Int(GrepJob.lifetimes.upperBound.wholeMilliseconds)

@@ -12,6 +12,11 @@ extension IngestBatch {
         else { throw .badRequest("prefix and key may have at most \(limit) characters") }
         guard field != [] else { throw .badRequest("key must name a member of the documents") }
         self.init(prefix: prefix, keys: field.map(Keys.field) ?? .generated(stem: []))
+        let format = call.text("format") ?? "json"
+        isText = format == "lines"
+        guard isText ? field == nil : format == "json" else {
+            throw .badRequest("format must be json or lines, and key requires json")
+        }
         expiration = .keep
         // The parameter comes last, so it overrides the header.
         for case let text? in [call.request.header(KeyRequest.ttlHeader), call.text("ttl")] {
@@ -48,12 +53,13 @@ extension HTTPProblem {
     }
 
     /// Returns the problem for a request of which no document could be stored.
-    static func allRejected(_ result: IngestResult) -> HTTPProblem {
+    static func allRejected(_ result: IngestResult, hints: Bool) -> HTTPProblem {
         let isDenied = result.errors.contains { $0.code == IngestError.permissionDenied }
         let first = result.errors.first.map { " (line \($0.line): \($0.reason))" } ?? ""
         return HTTPProblem(
             isDenied ? 403 : 422, isDenied ? IngestError.permissionDenied : "documents-rejected",
-            "every document was rejected\(first); nothing was written")
+            "every document was rejected\(first); nothing was written"
+                + (hints ? "; " + IngestResult.formatHint("format=lines") : ""))
     }
 
     /// Adds what an ingest request has written before it failed.

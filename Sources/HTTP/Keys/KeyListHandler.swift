@@ -18,10 +18,12 @@ struct KeyListHandler: HTTPHandler {
         guard let limit = Int(call.text("limit") ?? "\(Self.defaultLimit)"),
             Self.limits.contains(limit)
         else { throw .badRequest("limit must be a number from 1 to \(Self.limits.upperBound)") }
+        let delimiters = call.parameters.filter { $0.name.elementsEqual("delimiter".utf8) }
+        guard delimiters.count <= 4 else { throw .badRequest("a listing has at most 4 delimiters") }
         do {
             listing = try KeyListing(
-                prefix: call.parameter("prefix") ?? [],
-                delimiter: call.parameter("delimiter") ?? [], limit: limit,
+                prefix: call.parameter("prefix") ?? [], delimiters: delimiters.map(\.value),
+                limit: limit,
                 cursor: call.text("cursor").flatMap { $0.isEmpty ? nil : $0 })
         } catch {
             throw HTTPProblem(error)

@@ -26,7 +26,7 @@ struct KeyListing {
     ///   - maxBytes: The size of the entries at which the page ends.
     ///   - entryOverhead: The size that is counted for each entry in addition to its name.
     init(
-        prefix: [UInt8], delimiter: [UInt8] = [], limit: Int, cursor: String? = nil,
+        prefix: [UInt8], delimiters: [[UInt8]] = [], limit: Int, cursor: String? = nil,
         maxBytes: Int = 1 << 20, entryOverhead: Int = 0
     ) throws(Failure) {
         let position = cursor.flatMap(KeyListingPage.Position.init(cursor:))
@@ -37,8 +37,8 @@ struct KeyListing {
         query = .listingKeys(withPrefix: prefix)
         (query.consistency, query.maxReplyBytes) = (.quorum, Self.bytesPerGrep)
         page = KeyListingPage(
-            prefix: prefix, delimiter: delimiter, limit: limit, after: position, maxBytes: maxBytes,
-            entryOverhead: entryOverhead)
+            prefix: prefix, delimiters: delimiters.filter { !$0.isEmpty }, limit: limit,
+            after: position, maxBytes: maxBytes, entryOverhead: entryOverhead)
     }
 
     /// Returns the grep that continues the page; nil if no key can follow.
@@ -51,7 +51,7 @@ struct KeyListing {
             guard let next = position.next else { return nil }
             query.cursor = cluster.map { GrepCursor.text(at: next, of: query, cluster: $0) }
         }
-        query.limit = page.delimiter.isEmpty ? page.room : Self.keysPerGrep
+        query.limit = page.delimiters.isEmpty ? page.room : Self.keysPerGrep
         greps += 1
         return .grep(query)
     }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineJSON
 
-/// One page of a listing, built from keys in ascending order. Keys that contain the delimiter after
+/// One page of a listing, built from keys in ascending order. Keys that contain a delimiter after
 /// the prefix are replaced by their common prefix, as in Amazon S3.
 struct KeyListingPage {
     /// The last entry that a listing has returned. It is the content of a cursor, which needs no
@@ -33,7 +33,7 @@ struct KeyListingPage {
     }
 
     private let prefix: [UInt8]
-    let delimiter: [UInt8]
+    let delimiters: [[UInt8]]
     private(set) var position: Position?
     /// The number of entries for which the page still has room.
     private(set) var room: Int
@@ -46,11 +46,12 @@ struct KeyListingPage {
     private let entryOverhead: Int
 
     init(
-        prefix: [UInt8], delimiter: [UInt8], limit: Int, after position: Position?, maxBytes: Int,
+        prefix: [UInt8], delimiters: [[UInt8]], limit: Int, after position: Position?,
+        maxBytes: Int,
         entryOverhead: Int
     ) {
         (remainingBytes, self.entryOverhead) = (maxBytes, entryOverhead)
-        (self.prefix, self.delimiter, room, self.position) = (prefix, delimiter, limit, position)
+        (self.prefix, self.delimiters, room, self.position) = (prefix, delimiters, limit, position)
     }
 
     mutating func add(_ key: Key, _ version: Version) {
@@ -60,7 +61,7 @@ struct KeyListingPage {
             return
         }
         let rest = key.bytes.dropFirst(prefix.count)
-        let end = delimiter.isEmpty ? nil : rest.firstRange(of: delimiter)?.upperBound
+        let end = delimiters.lazy.compactMap { rest.firstRange(of: $0)?.upperBound }.min()
         let name = end.map { Array(key.bytes[..<$0]) } ?? key.bytes
         if end == nil { keys.append((key, version)) } else { commonPrefixes.append(name) }
         position = Position(name, isCommonPrefix: end != nil)

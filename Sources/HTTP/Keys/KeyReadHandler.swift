@@ -68,13 +68,15 @@ struct KeyReadHandler: HTTPHandler {
             headers.append(HTTPHeader(KeyRequest.staleHeader, "true"))
         }
         guard let entry else { throw request.notFound(headers + request.finish(.miss, &node)) }
-        guard !entry.contentType.isCollection || decoding != nil else {
-            throw HTTPProblem(
-                409, "wrong-type",
-                "the key holds a \(entry.contentType.redisName); use decode or the Redis protocol")
-        }
         headers.append(.entityTag(entry.version))
         if let expiry = entry.expiry { headers.append(.timeToLive(expiry - node.now.wall)) }
+        guard !entry.contentType.isCollection || decoding != nil else {
+            let size = StoredValue(entry.value, entry.contentType).totalSize
+            throw HTTPProblem(
+                409, "wrong-type",
+                "the key holds a \(entry.contentType.redisName); use decode or the Redis protocol",
+                headers: headers + [HTTPHeader("grepvine-size", "\(size)")])
+        }
         let required = VersionPrecondition(required: request.precondition.required)
         guard required.holds(for: entry.version, hasValue: true) else {
             throw request.preconditionFailed(

@@ -1,10 +1,12 @@
 import GrepvineDistCore
+import GrepvineEngine
 import GrepvineJSON
 
 /// The declaration of one argument of a tool. Its schema and its validation both derive from it.
 struct MCPParameter: Sendable {
     enum Kind: Sendable {
         case text
+        case texts
         case flag
         case integer(ClosedRange<Int>)
         case choice([String])
@@ -32,12 +34,25 @@ struct MCPParameter: Sendable {
         "prefix", "Only keys that begin with this text. End a folder with /. Default: all keys.")
     static let cursor = MCPParameter(
         "cursor", "The cursor of the previous result. Repeat the other arguments unchanged.")
+    static let filters = [
+        MCPParameter("pattern", "A regular expression that a line must match."),
+        MCPParameter("and", .texts, "Patterns that must also match, on any line of the document."),
+        MCPParameter("not", .texts, "Patterns that must match no line of the document."),
+        MCPParameter("json_path", "Only JSON documents that satisfy this, such as $.n > 5."),
+        MCPParameter("literal", .flag, "Take the patterns as plain text."),
+        MCPParameter("ignore_case", .flag, "Match regardless of case."),
+    ]
+    static let ages = [
+        MCPParameter("newer_than", "Only documents written since: 15m, 2d, or an RFC 3339 time."),
+        MCPParameter("older_than", "Only documents last written before; see newer_than."),
+    ]
 
     /// An optional argument allows null, because strict agent libraries send every argument.
     var schema: OpenAPISchema {
         let type: OpenAPISchema =
             switch kind {
             case .text: .string
+            case .texts: .array(of: .string)
             case .flag: .boolean
             case .integer(let range): .integer(in: range)
             case .choice(let values): .enumeration(values)
@@ -51,6 +66,9 @@ struct MCPParameter: Sendable {
         case .text:
             if value.string != nil { return }
             expected = "a string"
+        case .texts:
+            if case .array(let items) = value, items.allSatisfy({ $0.string != nil }) { return }
+            expected = "an array of strings"
         case .flag:
             if case .bool = value { return }
             expected = "true or false"
@@ -111,6 +129,27 @@ struct MCPArguments {
             throw .badArgument("\(name) is \(bytes.count) bytes, the limit is \(Key.maxLength)")
         }
         return bytes
+    }
+
+    /// Returns the grep of the filters and of `names`, which are grep options with underscores.
+    /// Agents send false or an empty string for an argument that they do not need.
+    func grep(_ names: [String] = [], defaultPattern: String? = "") throws(Failure)
+        -> GrepRequestBuilder
+    {
+        do throws(GrepOptionError) {
+            let pattern = text("pattern") ?? defaultPattern
+            var builder = try GrepRequestBuilder(pattern: pattern.map { Array($0.utf8) })
+            for name in names + (MCPParameter.filters + MCPParameter.ages).map(\.name) {
+                guard let value = values[name], value != .text(""), value != .bool(false),
+                    let option = GrepOption.named(
+                        name == "literal" ? "fixed" : name.filter { $0 != "_" })
+                else { continue }
+                try builder.set(option, value)
+            }
+            return try builder.validated()
+        } catch {
+            throw .badArgument(error.message)
+        }
     }
 
     func key() throws(Failure) -> Key {

@@ -54,7 +54,7 @@ struct MCPCoverage {
 
     fileprivate var lines: [String] {
         var lines = ["complete: \(isComplete), missing: \(missing), cursor: \(cursor ?? "null")"]
-        if reasons.contains(where: { $0 != Self.unreadable }) {
+        if reasons.contains(where: { $0 != Self.unreadable && $0 != "groups" }) {
             lines.append(
                 "Data of \(missing) of \(Partition.count) partitions may be missing"
                     + " (\(reasons.joined(separator: ", "))). Do not conclude that it does not"

@@ -8,7 +8,7 @@ extension HTTPRoute {
             method: "GET", path: "/v1/grep", name: "grep",
             summary: "Search the documents, with options in the query",
             permission: .operation(Operation(.grep)), checksQuery: false,
-            parameters: [.query("pattern", .string, "A regular expression.", isRequired: true)]
+            parameters: [.query("pattern", .string, "A regular expression.")]
                 + GrepOption.table.map { option in
                     .query(option.name, option.querySchema, option.summary)
                 } + GrepFollowOptions.all.map { .query($0.key, .flag, $0.value) },
@@ -25,7 +25,8 @@ extension HTTPRoute {
     private static var grepBody: OpenAPISchema {
         var options = grepOptionSchemas
         for (name, _) in GrepFollowOptions.all { options[name] = .boolean }
-        return .object(["pattern": .string], optional: options).closed
+        options["pattern"] = .string
+        return .object(optional: options).closed
     }
 
     /// The schema of each grep option as a member of a JSON object.
@@ -42,8 +43,8 @@ extension HTTPRoute {
     private static let grepResponses = [
         OpenAPIResponse(
             200,
-            "One JSON record for each hit, then a record of the type summary or error. With follow,"
-                + " the other records are those of /v1/changes.",
+            "One JSON record for each hit or group, then a record of the type summary or error."
+                + " With follow, the other records are those of /v1/changes.",
             content: [HTTPGrepHandler.contentType: .any]),
         .problem(413, "The pattern or the query is too large."),
     ]

@@ -5,7 +5,7 @@ extension HTTPRoute {
     static let ingest: [HTTPRoute] = [
         HTTPRoute(
             method: "POST", path: "/v1/ingest", name: "ingest",
-            summary: "Store the JSON documents of a stream",
+            summary: "Store the JSON documents or text lines of a stream",
             permission: .operation(Operation(.set)), body: .streamed(limit: .max),
             badRequestStatus: 422, waitsForCapacity: true, parameters: ingestParameters,
             requestBody: ["application/json": .any, "application/x-ndjson": .binary],
@@ -22,7 +22,8 @@ extension HTTPRoute {
             "The text before each key."),
         .query(
             "key", .string(length: 1...HTTPIngestHandler.maxParameterLength),
-            "The member that holds each document's key. Without it, keys are generated."),
+            "The member with each key, such as id or user.id. Without it, keys are generated."),
+        .query("format", .enumeration(["json", "lines"]), "JSON objects, or lines of any text."),
         .query("ttl", ingestLifetime, "The lifetime of the documents, such as 90s, 7d or never."),
         .header("Grepvine-TTL", ingestLifetime, "The lifetime, unless the query has one."),
         .query(

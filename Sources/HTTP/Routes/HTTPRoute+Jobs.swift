@@ -45,15 +45,11 @@ extension HTTPRoute {
 
     private static var newJob: OpenAPISchema {
         var options = grepOptionSchemas.filter { HTTPJobHandler.options.contains($0.key) }
-        options["id"] = jobID
+        (options["id"], options["pattern"]) = (jobID, OpenAPISchema.string)
         let ttl = OpenAPISchema.integer(in: HTTPJobHandler.lifetimes)
         return .anyOf(
-            .object(["action": .enumeration(["delete"]), "pattern": .string], optional: options)
-                .closed,
-            .object(
-                ["action": .enumeration(["expire"]), "pattern": .string, "ttl_ms": ttl],
-                optional: options
-            ).closed)
+            .object(["action": .enumeration(["delete"])], optional: options).closed,
+            .object(["action": .enumeration(["expire"]), "ttl_ms": ttl], optional: options).closed)
     }
 
     private static var job: OpenAPISchema {

@@ -12,7 +12,7 @@ extension HTTPRoute {
         permission: .operation(Operation(.grep)),
         parameters: [
             .query("prefix", .string, "Lists only the keys that start with these bytes."),
-            .query("delimiter", .string, "Groups the keys that have these bytes after the prefix."),
+            .query("delimiter", .array(of: .string), "Groups keys at the first of up to four."),
             .query("limit", .integer(in: KeyListHandler.limits), "The page size; 1000 by default."),
             .query("cursor", .string(matching: KeySchemas.token), "The previous page's cursor."),
             KeySchemas.consistency(GrepQuery.Consistency.allCases.map(\.rawValue)),
@@ -43,7 +43,9 @@ extension HTTPRoute {
             OpenAPIResponse(
                 304, "If-None-Match lists the version.", headers: KeySchemas.readHeaders),
             .problem(404, "The key does not exist.", headers: KeySchemas.staleHeader),
-            .problem(409, "The key holds a collection, and decode is off or lost to writes."),
+            .problem(
+                409, "The key holds a collection, and decode is off or lost to writes.",
+                headers: KeySchemas.readHeaders),
             .problem(412, "If-Match does not list the version.", headers: KeySchemas.readHeaders),
             .problem(416, "The range selects nothing.", headers: KeySchemas.readHeaders),
             .problem(422, "The value cannot be decoded."),
@@ -144,6 +146,7 @@ private enum KeySchemas {
         "Grepvine-Lines": "The numbers of the returned lines and the number of all, as 10-20/345.",
         "Grepvine-Encodings": "With decode, the encodings of the value, separated by commas.",
         "Grepvine-Unreadable": "With decode, present if a part of the value was not decoded.",
+        "Grepvine-Size": "With the status 409, the size of the collection in bytes.",
         "Content-Range": "The offsets of the returned bytes and the number of all.",
     ].merging(valueHeaders) { first, _ in first }.merging(staleHeader) { first, _ in first }
 

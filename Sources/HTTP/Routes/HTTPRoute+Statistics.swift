@@ -15,8 +15,24 @@ extension HTTPRoute {
             ],
             responses: [
                 .json(200, "The totals, also if they are incomplete.", statisticsSchema)
-            ], handler: { _ in StatisticsHandler() })
+            ], handler: { _ in StatisticsHandler(isTop: false) }),
+        HTTPRoute(
+            method: "GET", path: "/v1/top", name: "getTop",
+            summary: "List the hottest keys, and the largest keys and prefixes",
+            permission: .operation(Operation(.grep)),
+            parameters: [
+                .query("prefix", .string, "Selects the keys that begin with these bytes."),
+                .query("limit", .integer(in: StatisticsQuery.limits), "Rows; 10 by default."),
+                .query("sizes", .flag, "If false, lists only the hot keys, which is cheap."),
+            ],
+            responses: [.json(200, "The lists, also if they are incomplete.", topSchema)],
+            handler: { _ in StatisticsHandler(isTop: true) }),
     ]
+
+    private static var topSchema: OpenAPISchema {
+        let rows = OpenAPISchema.array(of: .object())
+        return .object(["complete": .boolean, "hot": rows, "largest": rows, "prefixes": rows])
+    }
 
     private static var statisticsSchema: OpenAPISchema {
         let totals: [String: OpenAPISchema] = [
@@ -33,6 +49,7 @@ extension HTTPRoute {
 
 /// Returns the statistics of the keys that have a prefix and that the caller may search.
 private struct StatisticsHandler: HTTPHandler {
+    let isTop: Bool
     var isCancelledByHalfClose: Bool { true }
 
     func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -40,6 +57,14 @@ private struct StatisticsHandler: HTTPHandler {
     {
         var query = StatisticsQuery(prefix: try call.keyPrefix())
         query.restriction = call.caller.grepRestriction
+        if isTop {
+            let limits = StatisticsQuery.limits
+            guard let limit = Int(call.text("limit") ?? "10"), limits.contains(limit) else {
+                throw .badRequest("limit must be a number from 1 to \(limits.upperBound)")
+            }
+            query.limit = limit
+            query.includesSizes = try call.flag("sizes") != false
+        }
         call.submit(.statistics(query), &node)
     }
 
@@ -51,6 +76,8 @@ private struct StatisticsHandler: HTTPHandler {
             throw HTTPProblem(unexpected: response)
         }
         let headers = [.contentType("application/json"), HTTPHeader("cache-control", "no-store")]
-        call.respond(200, headers: headers, body: Array(statistics.json.utf8), &output)
+        let prefix = try call.keyPrefix()
+        let json = isTop ? GrepvineTop(statistics, prefix: prefix).json : statistics.json
+        call.respond(200, headers: headers, body: Array(json.utf8), &output)
     }
 }

@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineScan
 
-/// One batch of a QUORUM grep's hits in key order, held until their versions are confirmed
+/// One batch of a QUORUM grep's hits in order, held until their versions are confirmed
 /// (rule G5).
 struct ConfirmationWindow {
     private var hits = HitList()
@@ -39,17 +39,20 @@ struct ConfirmationWindow {
         return true
     }
 
-    /// Applies the next results of the confirmation. They are in key order, so a hit before the
+    /// Applies the next results of the confirmation. They are in order, so a hit before the
     /// last result is confirmed if it has no result of its own.
     ///
     /// - Parameters:
     ///   - isFinal: Whether no more results follow, which confirms all remaining hits.
     ///   - missing: The partitions without a quorum. Their unconfirmed hits are removed.
-    mutating func apply(_ results: HitList, isFinal: Bool, missing: PartitionSet) {
+    mutating func apply(
+        _ results: HitList, in hitOrder: GrepQuery.Order = .key, isFinal: Bool,
+        missing: PartitionSet
+    ) {
         var kept = ConfirmationWindow()
         var result = 0
         for index in next..<hits.count {
-            func order() -> Int { results.compareKey(at: result, with: index, of: hits) }
+            func order() -> Int { results.compare(at: result, with: index, of: hits, in: hitOrder) }
             while result < results.count, order() < 0 { result += 1 }
             guard !isConfirmed[index], isFinal || result < results.count else {
                 kept.append(index, of: hits, isConfirmed: isConfirmed[index])

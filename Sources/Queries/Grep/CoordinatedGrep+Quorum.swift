@@ -69,7 +69,8 @@ extension CoordinatedGrep {
     /// Applies results that were taken from the confirmation of the window.
     mutating func apply(_ results: HitList, of confirmation: CoordinatedGrep) {
         guard !confirmation.isStopping else { return stop() }
-        window.apply(results, isFinal: confirmation.isDone, missing: confirmation.missing)
+        window.apply(
+            results, in: query.order, isFinal: confirmation.isDone, missing: confirmation.missing)
         for reason in confirmation.summary.reasons { markMissing(confirmation.missing, reason) }
     }
 }

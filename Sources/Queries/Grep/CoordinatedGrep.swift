@@ -17,8 +17,8 @@ package struct CoordinatedGrep {
         var partitions: PartitionSet
         /// The ID of the search, which is the request ID that opened it.
         let search: UInt64
-        /// The key of the latest hit, after which another replica can resume the search.
-        var lastKey: Key?
+        /// The position of the latest hit, after which another replica can resume the search.
+        var last: GrepPosition?
         var batchesReceived: UInt64 = 0
         var isWaiting = true
         var isFinished = false
@@ -53,7 +53,7 @@ package struct CoordinatedGrep {
     let session: UInt64
     let deadline: Instant
     var sources: [ReplicaSearch] = []
-    var merger = HitMerger(sources: 0)
+    var merger: HitMerger
     /// At QUORUM, the merged hits that have not been returned yet.
     var window = ConfirmationWindow()
     /// The ID of the grep that confirms the window.
@@ -61,9 +61,13 @@ package struct CoordinatedGrep {
     /// For a confirmation, the client's grep and the hits to confirm.
     var confirming: (grep: UInt64, hits: [GrepQuery.KeyVersion])?
     var summary = GrepSummary()
+    /// The groups of a count so far.
+    private var counts: CountTable
+    /// The number of merged hits that were returned or counted.
+    private(set) var entriesTaken = 0
     /// The client request that is waiting for the next batch.
     package var pendingRequest: RequestID?
-    /// The size of the hits that the front end keeps until the grep ends.
+    /// The size of the hits that the front end keeps until the grep ends, or of `counts`.
     package var collectedBytes = 0
     /// The part of `collectedBytes` for which memory is reserved.
     var reservedBytes = 0
@@ -93,10 +97,12 @@ package struct CoordinatedGrep {
 
     init(
         query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: Instant,
-        batchDocuments: Int, now: Instant
+        batchDocuments: Int, hashSeed: UInt64 = 0, now: Instant
     ) {
         self.query = query
         self.start = start
+        counts = CountTable(seed: hashSeed)
+        merger = HitMerger(sources: 0, order: query.order)
         self.session = session
         self.deadline = deadline
         maxBatchDocuments = batchDocuments
@@ -124,10 +130,12 @@ package struct CoordinatedGrep {
         sources[index].batchesReceived += 1
         sources[index].maxLatency = max(sources[index].maxLatency, now - sources[index].requestedAt)
         sources[index].partitions.subtract(batch.skipped.partitions)
-        if let key = batch.hits.lastKey { sources[index].lastKey = key }
+        if let last = batch.hits.lastPosition(in: query.order) { sources[index].last = last }
         merger.append(batch.hits, from: index)
         sources[index].neededBytes = batch.neededBytes
-        if batch.neededBytes == 0, (1...Self.batchBytes).contains(batch.hits.memory) {
+        if batch.neededBytes == 0, !query.sumsAtOwners,
+            (1...Self.batchBytes).contains(batch.hits.memory)
+        {
             sources[index].allowance = min(sources[index].allowance, SearchTask.maxPrefetchBytes)
         }
         if batch.isTruncated, let key = batch.hits.lastKey {
@@ -150,6 +158,7 @@ package struct CoordinatedGrep {
         var query = query
         query.restriction = query.scope.map(GrepRestriction.init(onReplicas:))
         query.partitions = nil
+        query.prepareForCounting()
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
         return query
     }
@@ -187,23 +196,29 @@ package struct CoordinatedGrep {
         merger.drainedSources.filter { !sources[$0].isWaiting && !sources[$0].isFinished }
     }
 
-    /// Removes and returns up to one batch of hits in key order, stopping at the end of the page or
+    /// Removes and returns up to one batch of hits in order, stopping at the end of the page or
     /// where a replica could still deliver an earlier key. Entries that only report an unreadable
     /// value are counted instead of returned.
     mutating func take() -> HitList {
         var hits = HitList()
         var lastLine = 0
-        var lastUnreadable: Key?
+        var lastUnreadable: GrepPosition?
         let usesWindow = isAtQuorum && confirming == nil
         while !isFull(hits), !isDone,
             usesWindow ? window.moveNext(to: &hits) : merger.moveNext(to: &hits)
         {
+            entriesTaken += 1
+            if query.grouping != nil, confirming == nil {
+                count(hits)
+                hits.removeLast()
+                continue
+            }
             let totals = hits.entries[hits.count - 1].totals
             let isUnreadable =
                 totals.encodings.isUnreadable && confirming == nil && query.target == .values
             if isUnreadable, totals.matchingLines == 0, !summary.limitReached {
                 summary.unreadableValues += 1
-                lastUnreadable = hits.lastKey
+                lastUnreadable = hits.lastPosition(in: query.order)
                 hits.removeLast()
             } else if let line = admitLast(of: &hits) {
                 if isUnreadable { summary.unreadableValues += 1 }
@@ -215,10 +230,11 @@ package struct CoordinatedGrep {
             }
         }
         if let lastUnreadable {
-            position = GrepPosition(key: lastUnreadable, line: 0, matchingLines: 0)
-        } else if let key = hits.lastKey, let lines = hits.entries.last?.totals.matchingLines {
-            let earlier = start?.key == key ? start?.matchingLines ?? 0 : 0
-            position = GrepPosition(key: key, line: lastLine, matchingLines: earlier + lines)
+            position = lastUnreadable
+        } else if var last = hits.lastPosition(in: query.order), let hit = hits.entries.last {
+            let earlier = start?.precedes(last) == false ? start?.matchingLines ?? 0 : 0
+            (last.line, last.matchingLines) = (lastLine, earlier + hit.totals.matchingLines)
+            position = last
         }
         if isStopping, !isDone {
             // Hits still buffered in the merger are not returned, so their partitions are
@@ -231,6 +247,17 @@ package struct CoordinatedGrep {
         let isExhausted = sources.allSatisfy(\.isFinished) && merger.isFinished && window.isEmpty
         if isStopping || isExhausted { isDone = true }
         return hits
+    }
+
+    /// Adds the only entry of `hits`, which is a group or at QUORUM a document, to the counts.
+    private mutating func count(_ hits: HitList) {
+        if isAtQuorum {
+            hits.forEachLine(ofHit: 0) { counts.add(name: $0.text, $0.number) }
+        } else {
+            let sum = merger.lastSum
+            hits.bytes.withUnsafeBytes { counts.add(name: hits.entries[0].key(in: $0), sum) }
+        }
+        collectedBytes = counts.memory
     }
 
     /// Returns whether `hits` fill a batch.
@@ -267,6 +294,7 @@ package struct CoordinatedGrep {
     /// The summary to send with the last batch.
     func finalSummary() -> GrepSummary {
         var final = summary
+        if query.grouping != nil, isDone { counts.summarize(query, in: &final) }
         if final.unreadableValues > 0 { final.reasons.insert(.unreadable) }
         final.missing = missing.elements
         final.nodeStats.sort { $0.node < $1.node }

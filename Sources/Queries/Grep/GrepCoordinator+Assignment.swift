@@ -8,7 +8,7 @@ import GrepvineSearch
 extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
-        _ partitions: PartitionSet, after: Key?, onAllOwners: Bool = false,
+        _ partitions: PartitionSet, after: GrepPosition?, onAllOwners: Bool = false,
         attempts: FailedSearchAttempts = FailedSearchAttempts(),
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -49,20 +49,20 @@ extension GrepCoordinator {
     /// Opens a search on each assigned owner. If `hedgeOf` is given, they are hedges of that
     /// search.
     mutating func open(
-        _ assignments: [NodeID: PartitionSet], after: Key?, attempts: FailedSearchAttempts,
+        _ assignments: [NodeID: PartitionSet], after: GrepPosition?, attempts: FailedSearchAttempts,
         hedgeOf: UInt64? = nil,
         for id: UInt64, _ context: inout NodeContext
     ) {
         for (owner, partitions) in assignments.sorted(by: { $0.key < $1.key }) {
             let search = context.nextID()
             guard let stream = streams[id] else { return }
-            let after = stream.isAtQuorum ? stream.merger.lastKey : after
+            let after = stream.isAtQuorum ? stream.merger.last : after
             let end = batchDeadline(with: owner, for: id, context)
             let allowance = context.budget.spareGrepAllowance
             streams[id]?.add(
                 CoordinatedGrep.ReplicaSearch(
                     owner: owner, attempts: attempts, partitions: partitions, search: search,
-                    lastKey: after, requestedAt: context.now.instant,
+                    last: after, requestedAt: context.now.instant,
                     deadline: end, hedgeOf: hedgeOf, epoch: context.epoch, allowance: allowance))
             countMemory(of: id, &context)
             streamIDBySearch[search] = id
@@ -72,7 +72,9 @@ extension GrepCoordinator {
                 query: stream.query(about: partitions))
             (message.allowsStale, message.allowance) = (attempts.allowsStale, allowance)
             message.unconfirmed = stream.confirming?.hits.filter { hit in
-                partitions.contains(Partition(of: hit.key)) && after.map { $0 < hit.key } ?? true
+                let rank = stream.query.order.rank(of: hit.version.clock)
+                return partitions.contains(Partition(of: hit.key))
+                    && after?.precedes(GrepPosition(key: hit.key, rank: rank)) != false
             }
             send(message, as: search, to: owner, until: stream.deadline, &context)
         }
@@ -137,7 +139,7 @@ extension GrepCoordinator {
             topology?.establishedOwners(of: Partition(of: $0)) ?? []
         }
         search(
-            skipped.stale, after: source.lastKey, attempts: source.attempts.stale(source.owner),
+            skipped.stale, after: source.last, attempts: source.attempts.stale(source.owner),
             for: id,
             &context, replica)
     }
@@ -161,7 +163,7 @@ extension GrepCoordinator {
         streams[id]?.abandon(index)
         if streams[id]?.promoteHedges(of: search) != true || streams[id]?.isAtQuorum == true {
             self.search(
-                source.partitions, after: source.lastKey,
+                source.partitions, after: source.last,
                 attempts: source.attempts.failed([source.owner]),
                 because: reason, for: id, &context, replica)
         }

@@ -32,7 +32,7 @@ extension GrepCoordinator {
             hedging.markSlow(source.owner, now: context.now.instant)
             streams[id]?.markHedged(source.search)
             open(
-                assignments, after: source.lastKey, attempts: attempts, hedgeOf: source.search,
+                assignments, after: source.last, attempts: attempts, hedgeOf: source.search,
                 for: id, &context)
         }
     }

@@ -39,7 +39,7 @@ extension GrepCoordinator {
             partitions.subtract(incomplete)
         }
         let newer = message.unconfirmed.map {
-            replica.newerVersions(than: $0, skipped: &skipped, context)
+            replica.newerVersions(than: $0, in: message.query.order, skipped: &skipped, context)
         }
         if let newer, newer.allSatisfy({ $0.location == nil }) {
             let hits = HitList(newer.map(\.retraction))
@@ -68,7 +68,7 @@ extension GrepCoordinator {
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
         task.newerVersions = newer
-        task.allowance = message.allowance
+        (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
         context.effects.append(.search(task))
     }
 

@@ -81,7 +81,7 @@ extension GrepCoordinator {
             cancelSearches(hedges + [source], &context)
             streams[id]?.abandon(index)
             open(
-                [source.owner: source.partitions], after: stream.merger.lastKey,
+                [source.owner: source.partitions], after: stream.merger.last,
                 attempts: source.attempts, for: id, &context)
         }
         countMemory(of: id, &context)
@@ -110,7 +110,9 @@ extension GrepCoordinator {
 
 extension CoordinatedGrep {
     fileprivate var heldBytes: Int {
-        sources.indices.reduce(reservedBytes + window.memory) { $0 + batchMemory(of: $1) }
+        sources.indices.reduce(reservedBytes + window.memory) {
+            $0 + batchMemory(of: $1)
+        }
     }
 
     /// Returns the memory for a search's batch and for the one that its replica prefetches.

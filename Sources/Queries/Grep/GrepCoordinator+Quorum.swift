@@ -104,7 +104,8 @@ extension LocalReplica {
     /// Returns the keys of a confirmation whose state here supersedes the hit, by the rules of a
     /// quorum read. A partition in which the replica cannot tell is added to `skipped`.
     func newerVersions(
-        than hits: [GrepQuery.KeyVersion], skipped: inout SkippedPartitions,
+        than hits: [GrepQuery.KeyVersion], in order: GrepQuery.Order,
+        skipped: inout SkippedPartitions,
         _ context: borrowing NodeContext
     ) -> [NewerVersion] {
         var versions: [NewerVersion] = []
@@ -120,6 +121,13 @@ extension LocalReplica {
             // Versions up to the stable point were flushed, or deleted and purged (rule T4).
             let version = reply.state == .absent ? .upperBound(reply.stablePoint) : reply.version
             guard version > hit.version else { continue }
+            // In an order by time the newer version has its own place, so the hit is withdrawn.
+            if order.rank(of: version.clock) != order.rank(of: hit.version.clock) {
+                versions.append(
+                    NewerVersion(
+                        key: hit.key, version: .upperBound(hit.version.clock), location: nil))
+                continue
+            }
             let location = reply.state == .value ? record.map(RecordLocation.init(of:)) : nil
             versions.append(NewerVersion(key: hit.key, version: version, location: location))
         }

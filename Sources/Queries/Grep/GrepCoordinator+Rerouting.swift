@@ -15,7 +15,7 @@ extension GrepCoordinator {
         let onAllOwners = streams[id]?.query.options.searchesAllOwners ?? false
         let moved = PartitionSet(
             partitions.elements.filter { topology.changedAt($0) > source.epoch })
-        search(moved, after: source.lastKey, onAllOwners: onAllOwners, for: id, &context, replica)
+        search(moved, after: source.last, onAllOwners: onAllOwners, for: id, &context, replica)
         var remaining = partitions
         remaining.subtract(moved)
         guard !remaining.isEmpty else { return }
@@ -25,17 +25,17 @@ extension GrepCoordinator {
             attempts.epochMismatches <= FailedSearchAttempts.maxEpochMismatches
         else {
             return search(
-                remaining, after: source.lastKey, attempts: source.attempts.failed([source.owner]),
+                remaining, after: source.last, attempts: source.attempts.failed([source.owner]),
                 for: id, &context, replica)
         }
         guard epoch < source.epoch else {
             return addDeferredSearch(
-                remaining, after: source.lastKey, attempts: attempts, untilEpoch: epoch,
+                remaining, after: source.last, attempts: attempts, untilEpoch: epoch,
                 onAllOwners: onAllOwners, for: id, &context)
         }
         context.sendTopology(to: source.owner)
         open(
-            [source.owner: remaining], after: source.lastKey, attempts: attempts, for: id, &context)
+            [source.owner: remaining], after: source.last, attempts: attempts, for: id, &context)
     }
 
     /// Resumes the searches that have waited for the topology that the node has just adopted.

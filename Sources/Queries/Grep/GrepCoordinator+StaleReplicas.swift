@@ -7,7 +7,8 @@ extension GrepCoordinator {
     /// Schedules a retry for partitions whose live owners are all stale, since the missing writes
     /// are usually in flight.
     mutating func deferSearch(
-        _ partitions: PartitionSet, after: Key?, attempts: FailedSearchAttempts, for id: UInt64,
+        _ partitions: PartitionSet, after: GrepPosition?, attempts: FailedSearchAttempts,
+        for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard !attempts.allowsStale else { return }
@@ -29,7 +30,7 @@ extension GrepCoordinator {
     /// `epoch`. It holds back the other replicas' hits, because results are in key order and these
     /// partitions may contain earlier keys.
     mutating func addDeferredSearch(
-        _ partitions: PartitionSet, after: Key?, attempts: FailedSearchAttempts,
+        _ partitions: PartitionSet, after: GrepPosition?, attempts: FailedSearchAttempts,
         untilEpoch epoch: UInt64 = .max, onAllOwners: Bool = false, for id: UInt64,
         _ context: inout NodeContext
     ) {
@@ -37,7 +38,7 @@ extension GrepCoordinator {
         streams[id]?.add(
             CoordinatedGrep.ReplicaSearch(
                 owner: .none, attempts: attempts, partitions: partitions, search: search,
-                lastKey: after,
+                last: after,
                 requestedAt: context.now.instant, deadline: .distantFuture, epoch: epoch,
                 resumesOnAllOwners: onAllOwners))
         streamIDBySearch[search] = id
@@ -53,7 +54,7 @@ extension GrepCoordinator {
         else { return }
         streams[id]?.end(index)
         self.search(
-            source.partitions, after: source.lastKey, onAllOwners: source.resumesOnAllOwners,
+            source.partitions, after: source.last, onAllOwners: source.resumesOnAllOwners,
             attempts: source.attempts, for: id, &context,
             replica)
         pump(id, &context, replica)

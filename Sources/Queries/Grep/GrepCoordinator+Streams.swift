@@ -2,8 +2,9 @@ package import GrepvineDistCore
 package import GrepvineReplication
 import GrepvineScan
 import GrepvineSearch
+import GrepvineStorage
 
-/// The client side of a grep: streams hits merged in key order and reports the partitions that
+/// The client side of a grep: streams hits merged in order and reports the partitions that
 /// could not be searched.
 extension GrepCoordinator {
     package mutating func begin(
@@ -17,19 +18,13 @@ extension GrepCoordinator {
             try checkConcurrency(query.restriction)
             // Whether a required version is met would reveal the version of a key out of scope.
             if let scope = query.scope { query.atLeast.removeAll { !scope.contains($0.key.bytes) } }
-            if let text = query.cursor {
-                let cursor = try GrepCursor(text, for: query, cluster: topology.clusterID)
-                start = cursor.position
-                (query.cursor, query.filter.notBefore) = (nil, cursor.notBefore)
-            } else if let age = query.filter.newerThan {
-                query.filter.notBefore = context.now.wall + (.zero - age)
-            }
-            query.filter.newerThan = nil
+            start = try query.resolve(at: context.now.wall, cluster: topology.clusterID)
         } catch {
             return context.reply(.failure(error), to: request)
         }
         do throws(PatternError) {
             _ = try LineMatcher(query)
+            if case .jsonPath(let path) = query.grouping { _ = try JSONExtractor(path) }
         } catch {
             return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
         }
@@ -48,7 +43,8 @@ extension GrepCoordinator {
             context.now.instant + min(deadline ?? context.timeouts.grep, .seconds(600))
         var stream = CoordinatedGrep(
             query: query, start: start, session: request.session, deadline: end,
-            batchDocuments: 2 * context.limits.searchBatchSize, now: context.now.instant)
+            batchDocuments: 2 * context.limits.searchBatchSize,
+            hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         streams[id] = stream
         search(
@@ -116,11 +112,11 @@ extension GrepCoordinator {
         guard let request = streams[id]?.pendingRequest else { return }
         var hits = HitList()
         var counted: Int?
-        // A window of unreadable values yields no hits, although more may be buffered.
+        // Counts and unreadable values yield no hits, although more may be buffered.
         while hits.isEmpty, streams[id]?.isDone == false,
-            counted != streams[id]?.summary.unreadableValues
+            counted != streams[id]?.entriesTaken
         {
-            counted = streams[id]?.summary.unreadableValues
+            counted = streams[id]?.entriesTaken
             if streams[id]?.isAtQuorum == true { confirmHits(of: id, &context, replica) }
             hits = streams[id]?.take() ?? hits
         }
@@ -178,17 +174,14 @@ extension GrepCoordinator {
         at position: GrepPosition, of query: GrepQuery, _ context: borrowing NodeContext
     ) -> String? {
         guard let cluster = context.topology?.clusterID else { return nil }
-        var position = position
+        var (position, query) = (position, query)
+        let start = try? query.resolve(at: context.now.wall, cluster: cluster)
         // If the previous page ended within the same document, add the matching lines that earlier
         // pages returned from it.
-        if position.line > 0, let text = query.cursor,
-            let start = try? GrepCursor(text, for: query, cluster: cluster).position,
-            start.key == position.key
-        {
+        if position.line > 0, let start, !start.precedes(position) {
             position.matchingLines += start.matchingLines
         }
-        return GrepCursor(position, notBefore: query.filter.notBefore)
-            .encoded(for: query, cluster: cluster)
+        return GrepCursor.text(at: position, of: query, cluster: cluster)
     }
 
     /// Runs a stream's periodic checks: idle client, grep deadline, timed-out searches and hedging.

@@ -7,24 +7,25 @@ import GrepvineTransport
 /// Clients know that ID, so the contents are untrusted input.
 package struct GrepCursor: Equatable {
     var position: GrepPosition
-    /// The query's maximum record age, converted to an absolute time for the first page. A relative
+    /// The query's bounds on the age, converted to absolute times for the first page. A relative
     /// age such as "one hour" would shift between pages.
     var notBefore: WallTime?
+    var before: WallTime?
 
     private static let format: UInt8 = 1
     /// Maximum length of the encoded cursor in characters: the longest key plus the other fields,
     /// in Base64.
-    package static let maxLength = (Key.maxLength + 64) * 4 / 3 + 3
+    package static let maxLength = (Key.maxLength + 80) * 4 / 3 + 3
 
     func encoded(for query: GrepQuery, cluster: NodeID) -> String {
         var body = ByteWriter(capacity: position.key.bytes.count + 64)
         body.write(Self.format)
         body.write(Self.fingerprint(of: query, cluster))
-        body.write(UInt64(position.line))
-        body.write(UInt64(position.matchingLines))
-        // A large maximum age ends before 1970, and 0 stands for none.
-        body.write(UInt64(notBefore.map { max(1, $0.milliseconds) } ?? 0))
-        body.write(uint16Prefixed: position.key.bytes)
+        position.write(to: &body)
+        // A large age ends before 1970, and 0 stands for none.
+        for time in [notBefore, before] {
+            body.write(UInt64(time.map { max(1, $0.milliseconds) } ?? 0))
+        }
         return Self.seal(of: cluster).text(of: body.bytes)
     }
 
@@ -33,7 +34,7 @@ package struct GrepCursor: Equatable {
     package static func text(at position: GrepPosition, of query: GrepQuery, cluster: NodeID)
         -> String
     {
-        GrepCursor(position, notBefore: query.filter.notBefore)
+        GrepCursor(position, notBefore: query.filter.notBefore, before: query.filter.before)
             .encoded(for: query, cluster: cluster)
     }
 
@@ -43,19 +44,19 @@ package struct GrepCursor: Equatable {
         else { throw Self.invalid }
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let fingerprint = reader.readUInt64(),
-            let line = reader.readCount(),
-            let matchingLines = reader.readCount(),
-            let time = reader.readUInt64().flatMap(Int64.init(exactly:)),
-            let key = reader.readUInt16Prefixed(), reader.remaining == 0
+            let position = GrepPosition(reading: &reader),
+            let start = reader.readUInt64().flatMap(Int64.init(exactly:)),
+            let end = reader.readUInt64().flatMap(Int64.init(exactly:)), reader.remaining == 0
         else { throw Self.invalid }
         guard fingerprint == Self.fingerprint(of: query, cluster) else { throw Self.queryMismatch }
-        position = GrepPosition(key: Key(Array(key)), line: line, matchingLines: matchingLines)
-        notBefore = time == 0 ? nil : WallTime(milliseconds: time)
+        self.position = position
+        notBefore = start == 0 ? nil : WallTime(milliseconds: start)
+        before = end == 0 ? nil : WallTime(milliseconds: end)
     }
 
-    init(_ position: GrepPosition, notBefore: WallTime?) {
+    init(_ position: GrepPosition, notBefore: WallTime?, before: WallTime? = nil) {
         self.position = position
-        self.notBefore = notBefore
+        (self.notBefore, self.before) = (notBefore, before)
     }
 
     /// A hash of the query that is the same for all its pages. It omits the limits and the fields
@@ -65,9 +66,10 @@ package struct GrepCursor: Equatable {
         (query.limit, query.cursor) = (nil, nil)
         (query.maxBytes, query.maxReplyBytes) = (nil, nil)
         query.atLeast = []
-        if query.filter.notBefore != nil || query.filter.newerThan != nil {
-            (query.filter.notBefore, query.filter.newerThan) = (WallTime(milliseconds: 1), nil)
-        }
+        let anyTime = WallTime(milliseconds: 1)
+        query.filter.resolveAges(at: anyTime)
+        if query.filter.notBefore != nil { query.filter.notBefore = anyTime }
+        if query.filter.before != nil { query.filter.before = anyTime }
         return SipHash.hash(Request.grep(query).encoded(), seal(of: cluster).key).low
     }
 
@@ -82,4 +84,15 @@ package struct GrepCursor: Equatable {
         .badCursor,
         "cursor belongs to another query; only the limit, byte budgets and timeout may"
             + " change between pages")
+}
+
+extension GrepQuery {
+    /// Makes the time bounds absolute, and removes the cursor. Returns the cursor's position.
+    mutating func resolve(at now: WallTime, cluster: NodeID) throws(Failure) -> GrepPosition? {
+        filter.resolveAges(at: now)
+        guard let text = cursor.take() else { return nil }
+        let cursor = try GrepCursor(text, for: self, cluster: cluster)
+        (filter.notBefore, filter.before) = (cursor.notBefore, cursor.before)
+        return cursor.position
+    }
 }

@@ -8,14 +8,14 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.grepOpen
 
     var partitions: PartitionSet
-    var after: Key?
+    var after: GrepPosition?
     /// The position at which the previous page of the query ended.
     var position: GrepPosition?
     var query: GrepQuery
     /// Whether the replica should also search partitions in which it may have missed writes. Set
     /// when no up-to-date replica is available.
     var allowsStale = false
-    /// For a confirmation, the hits to confirm, in key order. The replica replies only for keys of
+    /// For a confirmation, the hits to confirm, in order. The replica replies only for keys of
     /// which it has a newer version (rule G5).
     var unconfirmed: [GrepQuery.KeyVersion]?
     /// The maximum size of the first batch; nil for no limit.
@@ -28,12 +28,8 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
         if unconfirmed != nil { flags |= 16 }
         if allowance != nil { flags |= 32 }
         body.write(flags | (allowsStale ? 4 : 0) | (query.scope == nil ? 0 : 8))
-        body.write(uint16Prefixed: after?.bytes ?? [])
-        if let position {
-            body.write(uint16Prefixed: position.key.bytes)
-            body.write(UInt64(position.line))
-            body.write(UInt64(position.matchingLines))
-        }
+        after?.write(to: &body)
+        position?.write(to: &body)
         query.scope?.write(to: &body)
         unconfirmed?.write(to: &body)
         if let allowance { body.write(UInt64(allowance)) }
@@ -42,7 +38,8 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     }
 
     init(
-        partitions: PartitionSet, after: Key?, position: GrepPosition? = nil, query: GrepQuery
+        partitions: PartitionSet, after: GrepPosition?, position: GrepPosition? = nil,
+        query: GrepQuery
     ) {
         self.partitions = partitions
         self.after = after
@@ -53,13 +50,11 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
     package init?(decoding body: UnsafeRawBufferPointer) {
         var reader = ByteReader(Array(body))
         guard let partitions = PartitionSet(reading: &reader),
-            let flags = reader.readUInt8(), flags < 64, let key = reader.readUInt16Prefixed()
+            let flags = reader.readUInt8(), flags < 64
         else { return nil }
-        var position: GrepPosition?
-        if flags & 2 != 0 {
-            guard let read = GrepPosition(reading: &reader) else { return nil }
-            position = read
-        }
+        let after = flags & 1 == 0 ? nil : GrepPosition(reading: &reader)
+        let position = flags & 2 == 0 ? nil : GrepPosition(reading: &reader)
+        guard flags & 1 == 0 || after != nil, flags & 2 == 0 || position != nil else { return nil }
         var scope: KeyScope?
         if flags & 8 != 0 {
             guard let read = KeyScope(reading: &reader) else { return nil }
@@ -73,8 +68,7 @@ package struct GrepOpenMessage: DecodablePeerMessage, Equatable {
             case .grep(let query)? = try? Array(rest).withUnsafeBytes({ try Request(decoding: $0) })
         else { return nil }
         self.init(
-            partitions: partitions, after: flags & 1 == 1 ? Key(Array(key)) : nil,
-            position: position, query: query)
+            partitions: partitions, after: after, position: position, query: query)
         allowsStale = flags & 4 != 0
         self.unconfirmed = unconfirmed
         self.allowance = allowance
@@ -129,16 +123,23 @@ extension [GrepQuery.KeyVersion] {
 }
 
 extension GrepPosition {
-    fileprivate init?(reading reader: inout ByteReader) {
-        guard let key = reader.readUInt16Prefixed(),
+    func write(to body: inout ByteWriter) {
+        body.write(uint16Prefixed: key.bytes)
+        body.write(rank)
+        body.write(UInt64(line))
+        body.write(UInt64(matchingLines))
+    }
+
+    init?(reading reader: inout ByteReader) {
+        guard let key = reader.readUInt16Prefixed(), let rank = reader.readUInt64(),
             let line = reader.readCount(),
             let matchingLines = reader.readCount()
         else { return nil }
-        self.init(key: Key(Array(key)), line: line, matchingLines: matchingLines)
+        self.init(key: Key(Array(key)), rank: rank, line: line, matchingLines: matchingLines)
     }
 }
 
-/// A batch of one replica's hits in key order, with the partitions that it did not search.
+/// A batch of one replica's hits in order, with the partitions that it did not search.
 package struct GrepBatchMessage: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.grepBatch
 

@@ -15,6 +15,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
         /// The reply's cursor is 0 if no key is left.
         case prefixed(cursor: UInt64, limit: UInt32, kind: UInt8?, KeyPrefixes?, PartitionSet)
         /// Takes one step of `LocalKeyTotals`. The reply's cursor is 0 if no key is left.
+        /// Without partitions, it asks for the hot keys instead.
         case totals(cursor: UInt64, StatisticsQuery, PartitionSet)
 
         /// The partitions that the receiver must be able to serve.
@@ -67,6 +68,7 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
             body.write(cursor)
             partitions.write(to: &body)
             body.write(uint16Prefixed: query.prefix)
+            body.write(UInt8(clamping: query.limit))
             // The flag keeps a truncated message from selecting all keys.
             body.write(UInt8(query.restriction?.scope == nil ? 0 : 1))
             query.restriction?.scope?.write(to: &body)
@@ -100,9 +102,10 @@ package struct KeyspaceQueryMessage: DecodablePeerMessage, Equatable {
                 cursor: cursor, limit: limit, kind: reader.readUInt8(), prefixes, partitions)
         case 3:
             guard let cursor = reader.readUInt64(), let partitions = PartitionSet(reading: &reader),
-                let prefix = reader.readUInt16Prefixed(), let hasScope = reader.readUInt8()
+                let prefix = reader.readUInt16Prefixed(), let limit = reader.readUInt8(),
+                let hasScope = reader.readUInt8()
             else { return nil }
-            var statistics = StatisticsQuery(prefix: Array(prefix))
+            var statistics = StatisticsQuery(prefix: Array(prefix), limit: Int(limit))
             if hasScope != 0 {
                 guard let scope = KeyScope(reading: &reader) else { return nil }
                 statistics.restriction = GrepRestriction(onReplicas: scope)
@@ -123,6 +126,7 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
         body.write(cursor)
         body.write(UInt32(keys.count))
         for key in keys { body.write(uint16Prefixed: key.bytes) }
+        body.write(raw: ranking.encoded)
         for (type, totals) in totals.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
             body.write(type.rawValue)
             for number in [totals.keys, totals.expiringKeys, totals.bytes] { body.write(number) }
@@ -142,6 +146,8 @@ extension KeyspaceQueryResult: DecodablePeerMessage {
             guard let key = reader.readUInt16Prefixed() else { return nil }
             self.keys.append(Key(Array(key)))
         }
+        guard let ranking = KeyRanking(reading: &reader) else { return nil }
+        self.ranking = ranking
         while let type = reader.readUInt8() {
             guard let keys = reader.readUInt64(), let expiring = reader.readUInt64(),
                 let bytes = reader.readUInt64()

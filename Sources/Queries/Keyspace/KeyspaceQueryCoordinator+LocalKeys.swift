@@ -20,7 +20,7 @@ extension KeyspaceQueryCoordinator {
         _ replica: borrowing LocalReplica
     ) -> KeyspaceQueryResult {
         let isServed =
-            epoch <= context.epoch
+            (epoch <= context.epoch || message.query.partitions.isEmpty)
             && message.query.partitions.allSatisfy {
                 message.isForQuorum
                     ? context.admits(epoch: epoch, for: $0)
@@ -53,13 +53,18 @@ extension KeyspaceQueryCoordinator {
                 from: cursor, through: last, of: replica.store, where: partitions.contains)
             context.metrics.listedRecords += UInt64(page.visited)
             return KeyspaceQueryResult(keys: page.keys, cursor: resume ?? 0)
+        case .totals(_, let query, let partitions) where partitions.isEmpty:
+            var result = KeyspaceQueryResult()
+            result.ranking = context.hotKeys.ranking(for: query, at: context.now.instant)
+            return result
         case .totals(let cursor, let query, let partitions):
             var totals = LocalKeyTotals(query, at: context.now.wall)
             let resume = totals.count(partitions, from: cursor, in: replica.store)
             context.metrics.listedRecords += UInt64(totals.visited)
             let stale = partitions.elements.count { replica.state(of: $0, context) != .inSync }
-            return KeyspaceQueryResult(
-                count: UInt64(stale), cursor: resume ?? 0, totals: totals.types)
+            var result = KeyspaceQueryResult(count: UInt64(stale), cursor: resume ?? 0)
+            (result.totals, result.ranking) = (totals.types, totals.ranking())
+            return result
         }
     }
 }

@@ -7,7 +7,7 @@ package struct PendingStatistics {
     let query: StatisticsQuery
     var result = PrefixStatistics()
     /// The partitions that are not in `result` yet.
-    var uncounted = PartitionSet(Partition.all)
+    var uncounted: PartitionSet
 }
 
 /// The partitions that one owner counts for a `PendingStatistics`, in steps of bounded work.
@@ -16,7 +16,7 @@ struct StatisticsShare {
     let statistics: UInt64
     /// The owner; nil while the share waits for the nodes to agree on the topology.
     var owner: NodeID?
-    /// The partitions that are left.
+    /// The partitions that are left; none in a share that asks a node for its hot keys.
     var partitions: PartitionSet
     var attempt: KeyspaceQueryCoordinator.RetryState
     /// The epoch in which the current step began.
@@ -45,10 +45,16 @@ extension KeyspaceQueryCoordinator {
         // An incomplete result must reach the client before its own timeout.
         let timeout = min(deadline.map { $0 * 0.9 } ?? context.timeouts.grep, .seconds(600))
         let id = context.nextID()
-        statistics[id] = PendingStatistics(request: request, query: query)
+        let partitions = query.includesSizes ? PartitionSet(Partition.all) : PartitionSet()
+        statistics[id] = PendingStatistics(request: request, query: query, uncounted: partitions)
         context.schedule(.keyspaceQuery(id), after: timeout)
         let attempt = RetryState(deadline: context.now.instant + timeout)
-        assign(PartitionSet(Partition.all), of: id, attempt, &context, replica)
+        for member in context.topology?.members ?? [] where query.limit > 0 {
+            let share = StatisticsShare(
+                statistics: id, owner: member.id, partitions: PartitionSet(), attempt: attempt)
+            beginStep(of: share, &context)
+        }
+        assign(partitions, of: id, attempt, &context, replica)
     }
 
     private func refusal(of query: StatisticsQuery) -> Failure? {
@@ -109,9 +115,11 @@ extension KeyspaceQueryCoordinator {
             return context.schedule(.keyspaceQuery(step), after: .milliseconds(1))
         }
         // A query that cannot be sent times out, and is then sent to another owner.
-        _ = context.send(message, step, to: owner, deadline: share.attempt.deadline)
+        let isSent = context.send(message, step, to: owner, deadline: share.attempt.deadline)
         guard !share.attempt.isFinal else { return }
-        context.schedule(.keyspaceQuery(step), after: context.timeouts.retry)
+        // No other node knows the hot keys of a busy one.
+        let factor = isSent && share.partitions.isEmpty ? 4 : 1
+        context.schedule(.keyspaceQuery(step), after: context.timeouts.retry * factor)
     }
 
     private func message(for share: StatisticsShare) -> KeyspaceQueryMessage? {
@@ -151,12 +159,14 @@ extension KeyspaceQueryCoordinator {
         }
         if reply.count > 0 { statistics[share.statistics]?.result.reasons.insert(.stale) }
         share.partial.add(reply.totals)
+        share.partial.ranking.add(reply.ranking)
         share.cursor = reply.cursor
         let next = KeyHash(bits: reply.cursor).partition
         if reply.cursor == ScanCursor.start(of: next) {
             let finished = PartitionSet(
                 share.partitions.elements.filter { reply.cursor == 0 || $0 < next })
             statistics[share.statistics]?.result.add(share.partial.types)
+            statistics[share.statistics]?.result.ranking.add(share.partial.ranking)
             statistics[share.statistics]?.uncounted.subtract(finished)
             share.partitions.subtract(finished)
             share.partial = PrefixStatistics()
@@ -189,6 +199,9 @@ extension KeyspaceQueryCoordinator {
         _ step: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         guard var share = statisticsShares.removeValue(forKey: step) else { return }
+        if share.partitions.isEmpty {
+            statistics[share.statistics]?.result.reasons.insert(.unreachable)
+        }
         if let owner = share.owner { share.attempt.unresponsive.insert(owner) }
         assign(share.partitions, of: share.statistics, share.attempt, &context, replica)
     }
@@ -207,6 +220,8 @@ extension KeyspaceQueryCoordinator {
             var finished = statistics.removeValue(forKey: id)
         else { return }
         finished.result.missingPartitions = finished.uncounted.count
+        finished.result.ranking.keepTop(finished.query.limit)
+        if finished.result.ranking.isTruncated { finished.result.reasons.insert(.groups) }
         context.reply(.statistics(finished.result), to: finished.request)
     }
 

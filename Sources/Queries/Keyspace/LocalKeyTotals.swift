@@ -8,6 +8,8 @@ struct LocalKeyTotals {
     private(set) var types: [ContentType: PrefixStatistics.Totals] = [:]
     /// The number of records that were read.
     private(set) var visited = 0
+    /// The records that were counted, if the query asks for a ranking.
+    private var sizes: [(record: RecordView, bytes: UInt64)] = []
 
     private let query: StatisticsQuery
     private let prefixes: KeyPrefixes?
@@ -18,6 +20,8 @@ struct LocalKeyTotals {
     static let maxRecords = 8 << 10
     /// The largest budget of a `PrefixLookup`, which takes a few milliseconds.
     private static let maxLookupBudget = 128 << 10
+    /// The number of bytes after the query's prefix in which a separator is looked for.
+    private static let maxFolderLength = 256
 
     init(_ query: StatisticsQuery, at time: WallTime) {
         (self.query, prefixes, self.time) = (query, KeyPrefixes([query.prefix]), time)
@@ -36,13 +40,31 @@ struct LocalKeyTotals {
         for (index, partition) in partitions.elements.enumerated() {
             let start = max(cursor, ScanCursor.start(of: partition))
             guard visited < limit else { return start }
-            let earlier = types
+            let (earlier, ranked) = (types, sizes.count)
             guard let resume = scan(partition, from: start, in: store) else { continue }
             if index == 0 { return resume }
             types = earlier
+            sizes.removeLast(sizes.count - ranked)
             return start
         }
         return nil
+    }
+
+    /// Ranks the keys that were counted. The store must not have changed since.
+    func ranking() -> KeyRanking {
+        var ranking = KeyRanking()
+        for (record, bytes) in sizes.sorted(by: { $0.bytes > $1.bytes }).prefix(query.limit) {
+            let row = KeyRanking.Row(amount: bytes, type: record.contentType.unchunked)
+            ranking.largest[Key(Array(record.key))] = row
+        }
+        for (record, bytes) in sizes {
+            let rest = record.key[query.prefix.count...].prefix(Self.maxFolderLength)
+            let end = rest.firstIndex { $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: "/") }
+            let name: [UInt8] = end.map { Array(rest[...$0]) } ?? []
+            ranking.prefixes[Key(name), default: .init()].add(.init(amount: bytes, count: 1))
+        }
+        ranking.trim()
+        return ranking
     }
 
     private mutating func scan(
@@ -73,6 +95,7 @@ struct LocalKeyTotals {
         let records = partitions.elements.flatMap { found[Int($0.number)] }
         // The lookup's budget does not cover the chunks of collections.
         guard !records.contains(where: \.contentType.isChunked) else { return false }
+        guard query.limit == 0 || records.count <= Self.maxRecords else { return false }
         for record in records { add(record, in: store) }
         return true
     }
@@ -84,6 +107,7 @@ struct LocalKeyTotals {
         else { return }
         var bytes = record.keyLength + record.valueLength
         if type.isChunked { bytes += chunkBytes(of: Key(Array(key)), in: store) }
+        if query.limit > 0 { sizes.append((record, UInt64(bytes))) }
         types[type.unchunked, default: PrefixStatistics.Totals()].add(
             PrefixStatistics.Totals(
                 keys: 1, expiringKeys: record.expiry == nil ? 0 : 1, bytes: UInt64(bytes)))

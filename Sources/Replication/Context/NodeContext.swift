@@ -63,6 +63,7 @@ package struct NodeContext: ~Copyable {
     /// Notifications between components, until `Node.dispatchEvents` delivers them.
     package var events: [ComponentEvent] = []
     package var metrics = NodeMetrics()
+    package var hotKeys: HotKeySketch
     var warnings = WarningRateLimits()
 
     // Tracing.
@@ -96,6 +97,7 @@ package struct NodeContext: ~Copyable {
         time = ClusterTime(at: now)
         timers = Timers(now: now.instant)
         lastID = firstID
+        hotKeys = HotKeySketch(seed: ~firstID, now: now.instant)
         replies = ClientReplies(
             budget: MemoryBudget(
                 limit: configuration.limits.clientMemory,
@@ -104,6 +106,13 @@ package struct NodeContext: ~Copyable {
         clusterMaxValueSize = configuration.limits.maxValueSize
         retryNanoseconds = configuration.timeouts.retry.wholeNanoseconds
         metrics.started = now.wall
+    }
+
+    /// Counts a client's request for a key.
+    @inline(__always)
+    mutating func countRequest(for key: UnsafeRawBufferPointer) {
+        metrics.requests += 1
+        hotKeys.record(key)
     }
 
     /// Schedules a timer to fire after `delay`.

@@ -177,13 +177,10 @@ package struct KeyspaceQueryResult: Hashable, Sendable {
     /// sender's store, and in replies to clients a `ScanCursor`.
     package var cursor: UInt64 = 0
     package var totals: [ContentType: PrefixStatistics.Totals] = [:]
+    package var ranking = KeyRanking()
 
-    package init(
-        count: UInt64 = 0, keys: [Key] = [], cursor: UInt64 = 0,
-        totals: [ContentType: PrefixStatistics.Totals] = [:]
-    ) {
+    package init(count: UInt64 = 0, keys: [Key] = [], cursor: UInt64 = 0) {
         (self.count, self.keys, self.cursor) = (count, keys, cursor)
-        self.totals = totals
     }
 
     /// The reply of a node that is not an established owner, is recovering or may have missed

@@ -21,7 +21,7 @@ extension ReadPath {
             begin(key, hash, level, id, until: end, usesFastReply: true, &context)
         else { return false }
         context.replies.order.markBusy(id.keyOrderTicket)
-        context.metrics.requests += 1
+        context.countRequest(for: key)
         return true
     }
 

@@ -31,7 +31,7 @@ extension WritePath {
             return false
         }
         context.replies.order.markBusy(id.keyOrderTicket)
-        context.metrics.requests += 1
+        context.countRequest(for: key)
         return true
     }
 

@@ -90,6 +90,7 @@ package struct DirectClientHandler {
         for index in batch.indices {
             let (id, hash, bytes) = batch.item(index, in: replica.store)
             let record = RecordView(start: bytes.baseAddress.unsafelyUnwrapped)
+            context.sampleDirectWrite(of: record.key, in: hash.partition)
             let fits = record.valueLength <= context.clusterMaxValueSize
             let reply: WriteCoordinator.Reply =
                 InternalKey.contains(record.key) || record.contentType.isInternal
@@ -138,7 +139,7 @@ package struct DirectClientHandler {
                     id, key, hash, wantsValue: wantingValues, timestamp: timestamp, to: outbox,
                     &context) : nil
             if let state {
-                if wantingValues { recordMetrics(state, &context) }
+                if wantingValues { recordMetrics(state, key, &context) }
             } else {
                 read(key, id, epoch: epoch, wantsValue: wantingValues, &output, &context, &replica)
             }
@@ -168,7 +169,7 @@ package struct DirectClientHandler {
             context.admitsClient(epoch: epoch, for: Slot(of: key.bytes).partition)
             ? replica.replicaRead(key, wantsValue: wantsValue, &context)
             : (ReadReplyMessage(nil).encoded(), nil)
-        if wantsValue, let reply { recordMetrics(reply.state, &context) }
+        if wantsValue, let reply { recordMetrics(reply.state, key, &context) }
         let header = context.header(of: .readReply, request: id, timestamp: context.clockForClients)
         output.appendFrame(header, body: body)
     }
@@ -180,13 +181,21 @@ package struct DirectClientHandler {
 
     /// Counts a read. Only the owner that was asked for the value counts it, so each read is
     /// counted once.
-    private func recordMetrics(_ state: ReplicaReadReply.State, _ context: inout NodeContext) {
-        context.metrics.requests += 1
+    private func recordMetrics(
+        _ state: ReplicaReadReply.State, _ key: UnsafeRawBufferPointer, _ context: inout NodeContext
+    ) {
+        context.countRequest(for: key)
         if state == .value { context.metrics.hits += 1 } else { context.metrics.misses += 1 }
     }
 }
 
 extension NodeContext {
+    /// Counts a write that a client sends to all owners towards the hot keys of only one.
+    @inline(__always)
+    mutating func sampleDirectWrite(of key: UnsafeRawBufferPointer, in partition: Partition) {
+        if routes.isPreferredOwner(of: partition) { hotKeys.record(key) }
+    }
+
     /// Advances the node's clock to a client's timestamp. Returns false if the timestamp is too far
     /// ahead (rule V3).
     @discardableResult

@@ -29,11 +29,11 @@ extension LocalReplica {
             else {
                 return .needsCoordinator
             }
-            context.metrics.requests += 1
+            context.countRequest(for: key)
             context.metrics.misses += 1
             return .absent
         }
-        context.metrics.requests += 1
+        context.countRequest(for: key)
         context.metrics.hits += 1
         return .value(record)
     }
@@ -85,11 +85,11 @@ extension LocalReplica {
             key, hash, value: value, contentType, expiry: expiry, &context)
         switch outcome {
         case .accepted, .identical:
-            context.metrics.requests += 1
+            context.countRequest(for: key)
             context.metrics.writes += 1
             return .written
         case .overloaded:
-            context.metrics.requests += 1
+            context.countRequest(for: key)
             context.metrics.overloaded += 1
             return .overloaded
         // The stored version came from a clock ahead of ours. The general path retries with a
@@ -154,7 +154,7 @@ extension LocalReplica {
         }
         // For any other reply, fall back to the general path, which assigns a new version.
         guard reply == .accepted else { return .needsCoordinator }
-        context.metrics.requests += 1
+        context.countRequest(for: key)
         context.metrics.writes += 1
         return .written
     }

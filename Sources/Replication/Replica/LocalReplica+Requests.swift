@@ -22,6 +22,7 @@ extension LocalReplica {
                 ? context.admitsClient(epoch: epoch, for: record.partition)
                 : context.admits(epoch: epoch, for: record.partition)
         else { return .notOwner(epoch: context.epoch) }
+        if isFromClient { context.sampleDirectWrite(of: record.key, in: record.partition) }
         guard record.valueLength <= maxValueSize else { return .refused(.tooLarge) }
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             return .refused(.clockSkew)

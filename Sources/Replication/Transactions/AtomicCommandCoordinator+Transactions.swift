@@ -17,6 +17,7 @@ extension AtomicCommandCoordinator {
         let duration = transaction.blockTimeout ?? context.timeouts.operation
         let id = context.nextID()
         let keys = transaction.keys
+        for key in keys { context.hotKeys.record(key) }
         transactions[id] = RunningTransaction(
             request: request, transaction: transaction, keys: keys,
             size: transaction.size, isBlind: transaction.isBlind,

@@ -21,7 +21,7 @@ package struct DecodedValue {
     /// The layers, starting with the stored bytes.
     private(set) var layers: [Layer] = []
     /// The content of each stream and run of base64, for JSON paths.
-    private(set) var contents: [[UInt8]] = []
+    package private(set) var contents: [[UInt8]] = []
     private var decoder: ValueDecoder
 
     /// Decodes a string. `limit` replaces `maxBytes`.

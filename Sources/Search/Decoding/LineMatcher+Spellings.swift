@@ -85,7 +85,7 @@ extension LineMatcher {
         return unsafe JSONEscapes.first(in: text, from: start, where: escapes.contains)
     }
 
-    private mutating func hasMatchingLine(_ text: UnsafeRawBufferPointer) -> Bool {
+    mutating func hasMatchingLine(_ text: UnsafeRawBufferPointer) -> Bool {
         guard query.endsLinesAtNUL, unsafe BinaryDetectionCutoff.firstNUL(in: text) != nil else {
             return unsafe finder.count(in: text, upTo: 1) > 0
         }

@@ -19,7 +19,7 @@ extension LineMatcher {
                 hasPassedFilter: isFiltered,
                 encodings: encodings, into: &hits)
         }
-        if query.target == .keys { return unsafe search(Self.name(of: key), [], isFiltered: true) }
+        if query.target == .keys { return unsafe search(Self.name(of: key), [], isFiltered: false) }
         let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : .plain
         guard forms == .encoded else {
             guard query.target != .unreadableValues else { return false }
@@ -52,7 +52,8 @@ extension LineMatcher {
         guard query.target == .values, query.requiresMatchingLine || value.failures.isEmpty
         else { return nil }
         let (text, isMatch) = text(of: value)
-        return (isMatch || !query.requiresMatchingLine) && jsonFilter.matches(value) ? text : nil
+        guard isMatch || !query.requiresMatchingLine else { return nil }
+        return meetsConditions(decoded: value) && jsonFilter.matches(value) ? text : nil
     }
 
     /// Returns a stored key without the prefix of its database.

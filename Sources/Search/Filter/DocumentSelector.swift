@@ -7,12 +7,26 @@ package struct DocumentSelector: Sendable {
     private let scope: KeyScope?
     private let contentType: ContentType?
     private let notBefore: WallTime?
+    private let before: WallTime?
 
     package init(_ query: GrepQuery) {
         keys = KeySelector(query)
         scope = query.scope
         contentType = query.filter.contentType
-        notBefore = query.filter.notBefore
+        (notBefore, before) = (query.filter.notBefore, query.filter.before)
+    }
+
+    package var hasTimeBounds: Bool { notBefore != nil || before != nil }
+
+    package var admitsAllDocuments: Bool {
+        !hasTimeBounds && scope == nil && contentType == nil && keys.admitsAllKeys
+    }
+
+    /// Returns whether any time from `oldest` to `newest` is within the query's bounds.
+    @inline(__always)
+    package func admitsTimes(from oldest: WallTime, to newest: WallTime) -> Bool {
+        if let notBefore, newest < notBefore { return false }
+        return before.map { oldest < $0 } ?? true
     }
 
     /// Returns whether a document passes all filters. The globs are the most expensive and are
@@ -24,7 +38,7 @@ package struct DocumentSelector: Sendable {
         if let contentType, contentType != type.unchunked {
             guard contentType == .anyCollection, type.isCollection else { return false }
         }
-        if let notBefore, written < notBefore { return false }
+        guard admitsTimes(from: written, to: written) else { return false }
         if let scope, unsafe !scope.contains(key.bytes) { return false }
         return unsafe keys.admits(inPlace: key)
     }

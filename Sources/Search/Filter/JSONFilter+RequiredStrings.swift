@@ -11,10 +11,42 @@ extension JSONFilter {
     /// `\u` and no `\/` contains a string of each clause, though not necessarily in the same line.
     /// Compared values come before member names, because they are usually rarer.
     package var requiredStrings: [[[UInt8]]] {
-        var found: [[UInt8]] = []
-        for text in paths.compactMap(\.requiredValue) + paths.flatMap(\.requiredNames)
-        where !found.contains(text) { found.append(text) }
-        return found.map { [$0] }
+        guard let expression else { return [] }
+        let values = expression.clauses(requiredValues)
+        let all = expression.clauses { number in
+            let names: [[[UInt8]]] = paths[number].requiredNames.map { [$0] }
+            return requiredValues(ofPath: number) + names
+        }
+        var found: [[[UInt8]]] = []
+        for clause in values + all where !found.contains(clause) { found.append(clause) }
+        return found
+    }
+
+    private func requiredValues(ofPath number: Int) -> [[[UInt8]]] {
+        if let value = paths[number].requiredValue { return [[value]] }
+        guard let search = searches[number] else { return [] }
+        return RequiredLiterals(search.syntax).choices.filter { literals in
+            literals.allSatisfy { $0 == Literal($0.bytes) && JSONPath.quoted($0.bytes) != nil }
+        }.map { $0.map(\.bytes) }
+    }
+}
+
+extension JSONFilter.Expression {
+    /// Returns the clauses that the expression, or its negation, requires.
+    fileprivate func clauses(isNegated: Bool = false, _ ofPath: (Int) -> [[[UInt8]]]) -> [[[UInt8]]]
+    {
+        switch self {
+        case .path(let number): return isNegated ? [] : ofPath(number)
+        case .not(let inner): return inner.clauses(isNegated: !isNegated, ofPath)
+        case .and(let first, let second), .or(let first, let second):
+            let left = first.clauses(isNegated: isNegated, ofPath)
+            let right = second.clauses(isNegated: isNegated, ofPath)
+            if case .and = self, !isNegated { return left + right }
+            if case .or = self, isNegated { return left + right }
+            guard let one = left.first, let other = right.first else { return [] }
+            let either: [[UInt8]] = one + other.filter { !one.contains($0) }
+            return [either] + left.filter { right.contains($0) }
+        }
     }
 }
 
@@ -52,7 +84,7 @@ extension JSONPath {
     }
 
     /// Returns a string in quotes, or nil if JSON must escape one of its characters.
-    private static func quoted(_ text: [UInt8]) -> [UInt8]? {
+    fileprivate static func quoted(_ text: [UInt8]) -> [UInt8]? {
         let quote = UInt8(ascii: "\"")
         let isPlain = text.allSatisfy { $0 >= 0x20 && $0 != quote && $0 != UInt8(ascii: "\\") }
         return isPlain ? [quote] + text + [quote] : nil

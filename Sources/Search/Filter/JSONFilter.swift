@@ -1,10 +1,31 @@
 import GrepvineDistCore
 import GrepvineDocuments
 
-/// A conjunction (`&&`) of JSON path predicates on one document. Each predicate is evaluated
+/// A logical expression of JSON path predicates on one document. Each predicate is evaluated
 /// independently, so two predicates on an array may be satisfied by different elements.
 package struct JSONFilter: Sendable {
+    indirect enum Expression: Sendable {
+        case path(Int)
+        case not(Expression)
+        case and(Expression, Expression)
+        case or(Expression, Expression)
+    }
+
+    /// The regular expression of a call of `search`.
+    struct Search: Sendable {
+        let syntax: RegexAST
+        let nfa: BitParallelNFA
+    }
+
+    let expression: Expression?
     let paths: [JSONPath]
+    let searches: [Search?]
+    /// The set of the paths that have a search.
+    private var searched = 0
+    /// The expression without references: for each path, the path to consult next or a verdict.
+    private var branches: [(ifTrue: Int, ifFalse: Int)] = []
+    private static let accept = -1
+    private static let reject = -2
     private var matcher = JSONPathMatcher()
     /// The matchers for the other paths, if not all fit into one.
     private var others: [JSONPathMatcher] = []
@@ -17,20 +38,41 @@ package struct JSONFilter: Sendable {
     private static let maxPrefilterLength = 32
 
     /// Creates the filter without predicates, which any document passes, JSON or not.
-    init() { paths = [] }
+    init() { (expression, paths, searches) = (nil, [], []) }
 
     var isEmpty: Bool { paths.isEmpty }
 
     package init(_ text: String) throws(PatternError) {
         var parser = JSONPathParser(text)
-        paths = try parser.parseAll()
-        for path in paths {
-            while !matcher.add(path) {
+        let root = try parser.parseFilter()
+        expression = root
+        (paths, searches) = (parser.paths, parser.searches)
+        branches = Array(repeating: (0, 0), count: paths.count)
+        _ = link(root, Self.accept, Self.reject)
+        for (number, path) in paths.enumerated() {
+            if searches[number] != nil { searched |= 1 << number }
+            while !matcher.add(path, number: number) {
                 others.append(matcher)
                 matcher = JSONPathMatcher()
             }
         }
-        prefilter = requiredStrings.first.map(Self.prefilter)
+        prefilter = scannableStrings.first.map(Self.prefilter)
+    }
+
+    /// Sets the `branches` of an expression's paths, and returns its first path.
+    private mutating func link(_ expression: Expression, _ ifTrue: Int, _ ifFalse: Int) -> Int {
+        switch expression {
+        case .path(let number):
+            branches[number] = (ifTrue, ifFalse)
+            return number
+        case .not(let inner): return link(inner, ifFalse, ifTrue)
+        case .and(let left, let right): return link(left, link(right, ifTrue, ifFalse), ifFalse)
+        case .or(let left, let right): return link(left, ifTrue, link(right, ifTrue, ifFalse))
+        }
+    }
+
+    private var scannableStrings: [[[UInt8]]] {
+        requiredStrings.filter { $0.count <= LiteralScanner.maxLiterals }
     }
 
     private static func prefilter(for clause: [[UInt8]]) -> Prefilter {
@@ -39,11 +81,11 @@ package struct JSONFilter: Sendable {
 
     /// Scans for the required string that is rarest in `sample`.
     mutating func adapt(to sample: ByteSample) {
-        prefilter = sample.cheapest(of: requiredStrings.prefix(8).map(Self.prefilter))?
+        prefilter = sample.cheapest(of: scannableStrings.prefix(8).map(Self.prefilter))?
             .adapted(to: sample)
     }
 
-    /// Returns whether all predicates hold. Returns false if the document is not a single valid
+    /// Returns whether the expression holds. Returns false if the document is not a single valid
     /// JSON text.
     package func matches(_ document: RawSpan) -> Bool {
         unsafe document.withUnsafeBytes { unsafe mayMatch($0) && evaluate($0) }
@@ -57,11 +99,40 @@ package struct JSONFilter: Sendable {
             || Self.hasOptionalEscape(document)
     }
 
-    /// Parses a document and returns whether all predicates hold.
+    /// Parses a document and returns whether the expression holds.
     @inline(__always)
     func evaluate(_ document: UnsafeRawBufferPointer) -> Bool {
-        unsafe isEmpty
-            || matcher.matches(document) && others.allSatisfy { unsafe $0.matches(document) }
+        if isEmpty { return true }
+        guard var holding = unsafe holdingPaths(of: matcher, in: document) else { return false }
+        for other in others { holding |= unsafe holdingPaths(of: other, in: document) ?? 0 }
+        var next = 0
+        while next >= 0 {
+            next = holding & (1 &<< next) != 0 ? branches[next].ifTrue : branches[next].ifFalse
+        }
+        return next == Self.accept
+    }
+
+    /// Returns a set of paths, or nil if the document is not valid JSON.
+    private func holdingPaths(of matcher: JSONPathMatcher, in text: UnsafeRawBufferPointer) -> Int?
+    {
+        var holding = 0
+        let end = unsafe matcher.walk(text) { value in
+            let bit: Int = 1 &<< value.path
+            if searched & bit != 0, unsafe !search(value, in: text) { return false }
+            holding |= bit
+            return true
+        }
+        return end == nil ? nil : holding
+    }
+
+    @inline(never)
+    private func search(_ value: JSONSelection, in document: UnsafeRawBufferPointer) -> Bool {
+        guard value.isString, var nfa = searches[value.path]?.nfa else { return false }
+        var (buffer, poller, isMatch) = ([UInt8](), CancellationPoller(), false)
+        unsafe value.withText(in: document, buffer: &buffer) { text in
+            isMatch = unsafe nfa.matches(text, from: 0, to: text.count, &poller)
+        }
+        return isMatch
     }
 
     /// Returns whether a document contains `\u` or `\/`.
@@ -81,10 +152,13 @@ package struct JSONFilter: Sendable {
     package static func joined(
         _ first: String?, _ second: String
     ) throws(PatternError) -> String {
-        _ = try JSONFilter(second)
+        func operand(_ text: String) throws(PatternError) -> String {
+            guard case .or? = try JSONFilter(text).expression else { return text }
+            return "(\(text))"
+        }
+        let right = try operand(second)
         guard let first else { return second }
-        _ = try JSONFilter(first)
-        let text = "\(first) && \(second)"
+        let text = try operand(first) + " && " + right
         _ = try JSONFilter(text)
         guard text.utf8.count <= DocumentFilter.maxTextLength else {
             throw PatternError(

@@ -1,30 +1,107 @@
 import GrepvineDocuments
 
-/// Parses the syntax of `JSONPath` predicates.
+/// Parses JSON paths and logical expressions of them (RFC 9535, section 2.3.5).
 struct JSONPathParser {
     private let scalars: [Unicode.Scalar]
     private var next = 0
+    private var positions = 0
+    private(set) var paths: [JSONPath] = []
+    /// For each path, its regular expression if it is the argument of `search`.
+    private(set) var searches: [JSONFilter.Search?] = []
+
+    private static let maxNesting = 32
+    /// The NFA positions of all searches, which bound the work for each byte of a document.
+    private static let maxPositions = 256
 
     init(_ text: String) { scalars = Array(text.unicodeScalars) }
 
-    /// Parses one or more predicates separated by `&&`.
-    mutating func parseAll() throws(PatternError) -> [JSONPath] {
-        var paths = [try path()]
-        while next < scalars.count {
-            guard skip("&"), skip("&") else {
-                throw failure("expected && or the end of the filter")
+    mutating func parseFilter() throws(PatternError) -> JSONFilter.Expression {
+        let expression = try disjunction(depth: 0)
+        guard peek == nil else { throw failure("expected &&, || or the end of the filter") }
+        return expression
+    }
+
+    mutating func parsePath() throws(PatternError) -> JSONPath {
+        let parsed = try path()
+        guard peek == nil else { throw failure("expected only a path, without a comparison") }
+        return parsed
+    }
+
+    private mutating func disjunction(depth: Int) throws(PatternError) -> JSONFilter.Expression {
+        var left = try operand(depth: depth)
+        while skip(token: "&&") { left = .and(left, try operand(depth: depth)) }
+        guard skip(token: "||") else { return left }
+        return .or(left, try disjunction(depth: depth))
+    }
+
+    private mutating func operand(depth: Int) throws(PatternError) -> JSONFilter.Expression {
+        let isNegated = skip(token: "!")
+        let expression: JSONFilter.Expression
+        if skip(token: "(") {
+            guard depth < Self.maxNesting else {
+                throw failure("nesting depth exceeds the limit of \(Self.maxNesting)")
             }
-            guard paths.count < JSONFilter.maxPaths else {
-                throw failure("too many JSON paths, the limit is \(JSONFilter.maxPaths)")
-            }
-            paths.append(try path())
+            expression = try disjunction(depth: depth + 1)
+            guard skip(token: ")") else { throw failure("expected &&, || or )") }
+        } else if skip(token: "search(") {
+            expression = try search()
+        } else {
+            expression = try predicate(isNegated: isNegated)
         }
-        return paths
+        return isNegated ? .not(expression) : expression
+    }
+
+    private mutating func predicate(isNegated: Bool) throws(PatternError) -> JSONFilter.Expression {
+        let subject = try path()
+        guard let scalar = peek, !"&|)".unicodeScalars.contains(scalar) else {
+            return try add(subject)
+        }
+        let comparison = try comparison()
+        if isNegated { throw failure("a negated comparison needs parentheses: !($.a == 1)") }
+        // A missing value is unequal to every literal.
+        let isInverse = comparison == .notEqual && subject.isSingular
+        let condition = JSONPath.Condition(
+            comparison: isInverse ? .equal : comparison, value: try literal())
+        let test = try add(JSONPath(steps: subject.steps, condition: condition))
+        return isInverse ? .not(test) : test
+    }
+
+    private mutating func search() throws(PatternError) -> JSONFilter.Expression {
+        let subject = try path()
+        guard skip(token: ","), peek == "'" || peek == "\"" else {
+            throw failure("expected a comma and a quoted regular expression")
+        }
+        let start = next + 1
+        let pattern = String(decoding: try quoted(isPattern: true), as: UTF8.self)
+        var parser = PatternParser(pattern, ignoringCase: false)
+        parser.flags.isIRegexp = true
+        let syntax: RegexAST
+        do throws(PatternError) { syntax = try parser.pattern() } catch {
+            throw PatternError(error.message, at: start + error.position)
+        }
+        let automaton = try GlushkovNFA(syntax)
+        positions += automaton.positionCount
+        guard positions <= Self.maxPositions else {
+            throw failure("search() needs \(positions) states, the limit is \(Self.maxPositions)")
+        }
+        guard skip(token: ")") else { throw failure("expected )") }
+        return try add(subject, JSONFilter.Search(syntax: syntax, nfa: BitParallelNFA(automaton)))
+    }
+
+    private mutating func add(_ path: JSONPath, _ search: JSONFilter.Search? = nil)
+        throws(PatternError) -> JSONFilter.Expression
+    {
+        guard paths.count < JSONFilter.maxPaths else {
+            throw failure("too many JSON paths, the limit is \(JSONFilter.maxPaths)")
+        }
+        paths.append(path)
+        searches.append(search)
+        return .path(paths.count - 1)
     }
 
     private mutating func path() throws(PatternError) -> JSONPath {
         skipSpaces()
-        guard skip("$") else { throw failure("a JSON path begins with $") }
+        guard skip("$") else { throw failure("a JSON path begins with $, as in $.status") }
         var steps: [JSONPath.Step] = []
         while let step = try step() {
             steps.append(step)
@@ -33,15 +110,7 @@ struct JSONPathParser {
             }
         }
         skipSpaces()
-        guard let scalar = peek, scalar != "&" else {
-            return JSONPath(steps: steps, condition: nil)
-        }
-        let comparison = try comparison()
-        skipSpaces()
-        let value = try literal()
-        skipSpaces()
-        return JSONPath(
-            steps: steps, condition: JSONPath.Condition(comparison: comparison, value: value))
+        return JSONPath(steps: steps, condition: nil)
     }
 
     private mutating func step() throws(PatternError) -> JSONPath.Step? {
@@ -84,21 +153,16 @@ struct JSONPathParser {
 
     private mutating func comparison() throws(PatternError) -> JSONPath.Comparison {
         for text in ["==", "!=", "<=", ">=", "<", ">"] {
-            let wanted = Array(text.unicodeScalars)
-            if scalars[next...].starts(with: wanted),
-                let found = JSONPath.Comparison(rawValue: text)
-            {
-                next += wanted.count
-                return found
-            }
+            if let found = JSONPath.Comparison(rawValue: text), skip(token: text) { return found }
         }
+        if skip(token: "=~") { throw failure("=~ is not supported: use search($.name, 'regex')") }
         throw failure("expected ==, !=, <, <=, > or >=")
     }
 
     private mutating func literal() throws(PatternError) -> JSONScalar {
         if let quote = peek, quote == "'" || quote == "\"" { return .text(try quoted()) }
-        let text = String(
-            String.UnicodeScalarView(scalars[next...].prefix { $0 != " " && $0 != "&" }))
+        let word = scalars[next...].prefix { !" \t\n\r&|)".unicodeScalars.contains($0) }
+        let text = String(String.UnicodeScalarView(word))
         next += text.unicodeScalars.count
         switch text {
         case "null": return .null
@@ -114,12 +178,16 @@ struct JSONPathParser {
     }
 
     /// Parses a string in single or double quotes. A backslash makes the next character literal.
-    private mutating func quoted() throws(PatternError) -> [UInt8] {
+    /// In a pattern it does so only for a backslash and the quote; other escapes are kept.
+    private mutating func quoted(isPattern: Bool = false) throws(PatternError) -> [UInt8] {
         let quote = scalars[next]
         next += 1
         var content: [Unicode.Scalar] = []
         while let scalar = peek, scalar != quote {
-            if scalar == "\\", next + 1 < scalars.count { next += 1 }
+            if scalar == "\\", next + 1 < scalars.count {
+                next += 1
+                if isPattern, peek != "\\", peek != quote { content.append(scalar) }
+            }
             content.append(scalars[next])
             next += 1
         }
@@ -139,7 +207,17 @@ struct JSONPathParser {
         return true
     }
 
-    private mutating func skipSpaces() { while skip(" ") {} }
+    private mutating func skip(token: String) -> Bool {
+        skipSpaces()
+        guard scalars[next...].starts(with: token.unicodeScalars) else { return false }
+        next += token.unicodeScalars.count
+        skipSpaces()
+        return true
+    }
+
+    private mutating func skipSpaces() {
+        while skip(" ") || skip("\t") || skip("\n") || skip("\r") {}
+    }
 
     private func failure(_ message: String) -> PatternError { PatternError(message, at: next) }
 }

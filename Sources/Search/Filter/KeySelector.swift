@@ -28,6 +28,8 @@ package struct KeySelector: Sendable {
         self.needsMatch = needsMatch
     }
 
+    var admitsAllKeys: Bool { prefix.isEmpty && database == nil && globs.isEmpty }
+
     /// Returns whether a stored key is selected. The key is copied only if that is necessary.
     func admits(inPlace key: UnsafeRawBufferPointer) -> Bool {
         if !prefix.isEmpty, unsafe !key.starts(with: prefix) { return false }

@@ -39,6 +39,8 @@
     /// file can change before the second, whose postings would then not fit their lists.
     private var fingerprints: [UInt32] = []
     private var hasChanged = false
+    /// The offsets and the blocks of the records that get `Trigram.partialMarker`.
+    private var partial: (records: Set<Int>, blocks: Set<Int>) = ([], [])
 
     /// - Parameters:
     ///   - segment: The used bytes of the segment. They must stay valid until `finish`.
@@ -56,7 +58,10 @@
         table = unsafe DocumentTableBuilder(segment)
     }
 
-    package mutating func add(_ input: IndexInput) { table.add(input) }
+    package mutating func add(_ input: IndexInput, isPartial: Bool = false) {
+        table.add(input)
+        if isPartial { partial.records.insert(input.record.lowerBound) }
+    }
 
     /// Returns the index, or nil if `shouldStop` cancelled the build or the text changed meanwhile.
     ///
@@ -119,6 +124,7 @@
     ) -> [Block]? {
         var (documents, slices): ([Block], [Block]) = ([], [])
         for (number, entry) in table.takeSorted().enumerated() {
+            if partial.records.contains(Int(entry.record)) { partial.blocks.insert(number) }
             var attributes = entry.attributes
             let isEncoded = attributes.forms == .encoded
             if let value = entry.value, isEncoded || value.count > sliceSize + sliceSize / 2 {
@@ -214,7 +220,7 @@
                 && buffers.collector.invalidBytes * Self.bytesPerInvalidByte > text.count
             coverage.append(isBinary || distinct > limit ? .printable : .full)
         }
-        let trigrams = unsafe trigrams(coverage[block], isComplete: isComplete)
+        let trigrams = unsafe trigrams(of: block, isComplete: isComplete)
         fingerprints.append(unsafe Self.fingerprint(of: trigrams))
         unsafe writer.count(trigrams, in: block)
     }
@@ -223,7 +229,7 @@
         if coverage[block] != .none { unsafe buffers.collector.collect(text) }
         if coverage[block] != .none, buffers.collector.isSaturated { hasChanged = true }
         guard !hasChanged else { return }
-        let trigrams = unsafe trigrams(coverage[block], isComplete: isComplete)
+        let trigrams = unsafe trigrams(of: block, isComplete: isComplete)
         hasChanged = unsafe Self.fingerprint(of: trigrams) != fingerprints[block]
         if !hasChanged { unsafe writer.write(trigrams, in: block) }
     }
@@ -238,9 +244,8 @@
     }
 
     /// Returns the trigrams and markers to record for the block that was collected last.
-    private func trigrams(_ coverage: Coverage, isComplete: Bool)
-        -> UnsafeMutableBufferPointer<UInt32>
-    {
+    private func trigrams(of block: Int, isComplete: Bool) -> UnsafeMutableBufferPointer<UInt32> {
+        let coverage = self.coverage[block]
         let list = unsafe buffers.trigrams
         var count = 0
         func append(_ marker: Trigram) {
@@ -254,6 +259,7 @@
             if coverage == .printable { append(.binaryMarker) }
         }
         if !isComplete { append(.unreadableMarker) }
+        if partial.blocks.contains(block) { append(.partialMarker) }
         return unsafe UnsafeMutableBufferPointer(start: list, count: count)
     }
 }

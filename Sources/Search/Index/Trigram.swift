@@ -11,7 +11,9 @@ struct Trigram: Hashable, Sendable {
     static let binaryMarker = Trigram(bits: 0x0a0a0b)
     /// The marker of the documents that could not be decoded in full.
     static let unreadableMarker = Trigram(bits: 0x0a0a0c)
-    static let markerCount = 3
+    /// The marker of the roots and chunks of collections, which hold only part of a document.
+    static let partialMarker = Trigram(bits: 0x0a0a0d)
+    static let markerCount = 4
 
     var isMarker: Bool { bits >> 8 & 0xff == 10 }
 

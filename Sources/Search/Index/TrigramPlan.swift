@@ -3,10 +3,14 @@ package import GrepvineDistCore
 /// The trigram index query for a grep: an AND of clauses, each an OR of case-folded strings. The
 /// plan only excludes blocks; the matcher decides what actually matches.
 package struct TrigramPlan: Sendable {
-    /// A string that a JSON filter requires somewhere in the document.
-    private struct JSONString {
-        let text: [UInt8]
-        let trigrams: [Trigram]
+    /// Strings of which a filter requires one somewhere in the document.
+    private struct DocumentClause {
+        /// Whether it comes from a required pattern, which any chunk of a collection may match.
+        let isPattern: Bool
+        let strings: [[UInt8]]
+        let trigrams: [[Trigram]]
+
+        var source: String { isPattern ? "--and" : "the JSON path" }
     }
 
     /// The result of a plan in one index.
@@ -29,7 +33,7 @@ package struct TrigramPlan: Sendable {
     private var required: [Trigram] = []
     /// For each clause with a choice, the trigrams of each string that are not in `required`.
     private var choices: [[[Trigram]]] = []
-    private let jsonClauses: [[JSONString]]
+    private var documentClauses: [DocumentClause] = []
     private let target: GrepQuery.Target
 
     /// The maximum number of trigrams looked up for one string.
@@ -43,10 +47,18 @@ package struct TrigramPlan: Sendable {
             ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []
         lineClauses = Array(
             clauses.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
-        let strings = query.requiredJSONStrings.map { $0.map(Self.jsonString) }
-        let usable = strings.filter { !$0.isEmpty && $0.allSatisfy { !$0.trigrams.isEmpty } }
-        jsonClauses = Array(usable.prefix(Self.maxClauses))
         for clause in lineClauses { add(clause.map(Self.trigrams)) }
+        let further = query.requiredSyntaxes.flatMap { RequiredStrings($0).usableClauses }
+        require(further.sorted { Self.cost($0) < Self.cost($1) }, isPattern: true)
+        require(query.requiredJSONStrings.map { $0.map(Self.folded) }, isPattern: false)
+    }
+
+    private mutating func require(_ clauses: [[[UInt8]]], isPattern: Bool) {
+        let all = clauses.map {
+            DocumentClause(isPattern: isPattern, strings: $0, trigrams: $0.map(Self.trigrams))
+        }
+        let usable = all.filter { !$0.strings.isEmpty && !$0.trigrams.contains(where: \.isEmpty) }
+        documentClauses += usable.prefix(Self.maxClauses)
     }
 
     private mutating func add(_ alternatives: [[Trigram]]) {
@@ -61,7 +73,7 @@ package struct TrigramPlan: Sendable {
         Array(Trigram.all(of: text).prefix(maxTrigrams))
     }
 
-    private static func jsonString(_ string: [UInt8]) -> JSONString {
+    private static func folded(_ string: [UInt8]) -> [UInt8] {
         var text: [UInt8] = []
         // Invalid UTF-8 has no certain trigrams, so such a string stays empty.
         for scalar in (String(validating: string, as: UTF8.self) ?? "").unicodeScalars {
@@ -69,7 +81,7 @@ package struct TrigramPlan: Sendable {
                 text.append($0)
             }
         }
-        return JSONString(text: text, trigrams: trigrams(of: text))
+        return text
     }
 
     /// Returns the sort key of a clause, an OR of strings. Clauses with few and long strings are
@@ -80,7 +92,7 @@ package struct TrigramPlan: Sendable {
 
     /// Whether the index cannot narrow the search, typically because no required string contains a
     /// trigram.
-    package var isFullScan: Bool { lineClauses.isEmpty && jsonClauses.isEmpty }
+    package var isFullScan: Bool { lineClauses.isEmpty && documentClauses.isEmpty }
 
     /// Returns the candidates among the documents in `ranges` and all slices.
     package func candidates(among ranges: [Range<Int>], in index: TrigramIndexView) -> Candidates {
@@ -104,15 +116,14 @@ package struct TrigramPlan: Sendable {
         found.formUnion(unindexed)
         var candidates = Candidates(found)
         try filter.addDocumentsOfSlices(in: &found)
-        for clause in jsonClauses where !found.isEmpty {
+        for clause in documentClauses where !found.isEmpty {
             // The string need not be in the slice that holds the matching line.
-            var searched = found
-            searched.insert(slices)
-            var passing = unindexed
-            for string in clause {
-                var blocks = searched
-                try filter.keep(string.trigrams, in: &blocks)
-                passing.formUnion(blocks)
+            var passing = found
+            passing.insert(slices)
+            try filter.keep(anyOf: clause.trigrams, in: &passing)
+            passing.formUnion(unindexed)
+            if clause.isPattern {
+                passing.formUnion(try filter.blocks(with: .partialMarker, among: found))
             }
             try filter.addDocumentsOfSlices(in: &passing)
             passing.insert(slices)
@@ -135,9 +146,7 @@ extension TrigramPlan: CustomStringConvertible {
         }
         let lines =
             lineClauses.map { "index: " + Self.description(of: $0) }
-            + jsonClauses.map {
-                "index, for the JSON path: " + Self.description(of: $0.map(\.text))
-            }
+            + documentClauses.map { "index, for \($0.source): \(Self.description(of: $0.strings))" }
         return lines.joined(separator: "\n")
     }
 

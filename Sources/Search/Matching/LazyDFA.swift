@@ -29,6 +29,7 @@ struct LazyDFA: Sendable {
     static let cacheLimit = 4 << 20
     static let flushLimit = 10
 
+    var maxCacheBytes = LazyDFA.cacheLimit
     private(set) var determinizer: Determinizer
     private let stride: Int
     /// The transition table. State IDs are premultiplied offsets into it. Rows 0 (unknown) and 1
@@ -173,7 +174,7 @@ struct LazyDFA: Sendable {
             table[Int(state) + byteClass] = matched
             return matched
         }
-        if cacheBytes > Self.cacheLimit || isThrashing {
+        if cacheBytes > maxCacheBytes || isThrashing {
             guard !isThrashing, work.flushes < Self.flushLimit else {
                 giveUp()
                 return nil

@@ -5,9 +5,10 @@ extension GrepJob {
     /// alternative usually comes from a list of patterns with a missing entry.
     package var patternProblem: String? {
         if query.filter.globs.contains("!") { return "the glob ! is empty and protects no key" }
-        guard let syntax = try? PatternParser.syntax(of: query), syntax.hasEmptyAlternative else {
-            return nil
-        }
+        let queries = [query] + query.filter.patterns.map(query.condition)
+        let syntaxes = queries.compactMap { try? PatternParser.syntax(of: $0) }
+        guard query.filter.patterns.contains("") || syntaxes.contains(where: \.hasEmptyAlternative)
+        else { return nil }
         return "one of the patterns or alternatives is empty, and could select unrelated documents"
     }
 }

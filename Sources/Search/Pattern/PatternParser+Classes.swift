@@ -70,7 +70,7 @@ extension PatternParser {
         while true {
             skipVerboseSpace()
             guard let scalar = peek else { throw PatternError("unclosed class", at: start) }
-            if scalar == "]" || isAtOperator { break }
+            if scalar == "]" || isAtOperator && !flags.isIRegexp { break }
             if scalar == "[" {
                 next += 1
                 if let set = try posixClass() {

@@ -16,7 +16,7 @@ struct PatternParser {
     /// applied.
     var propertyCache: [String: ScalarSet] = [:]
 
-    /// The matching flags. `(?…)` can change all but `endsLinesWithCRLF`.
+    /// The matching flags. `(?…)` can change all but the last two.
     struct Flags {
         var ignoresCase = false
         /// `(?U)`: `*` is lazy and `*?` is greedy.
@@ -25,6 +25,8 @@ struct PatternParser {
         var isVerbose = false
         /// Whether a carriage return before a line feed is part of the line terminator.
         var endsLinesWithCRLF = false
+        /// I-Regexp (RFC 9485): the subject may have line feeds, and classes have no operators.
+        var isIRegexp = false
     }
 
     init(_ pattern: String, ignoringCase: Bool) {
@@ -43,7 +45,8 @@ struct PatternParser {
         var parser = PatternParser(query.pattern, ignoringCase: options.ignoresCase)
         parser.flags.endsLinesWithCRLF = options.endsLinesWithCRLF
         let syntax = options.isLiteral ? try parser.literal() : try parser.pattern()
-        guard options.wholeWords else { return syntax }
+        let needsNoPattern = query.filter.examinesContent || query.grouping != nil
+        guard options.wholeWords, !(needsNoPattern && query.pattern.isEmpty) else { return syntax }
         // Serialisers put bytes that are not UTF-8 right beside a string.
         let rule: LookAroundSet = query.target == .rawValues ? [] : .invalidEndsWords
         return .concatenation([.look([.wordStart, rule]), syntax, .look([.wordEnd, rule])])
@@ -63,7 +66,7 @@ struct PatternParser {
         return .concatenation(items)
     }
 
-    private mutating func pattern() throws(PatternError) -> RegexAST {
+    mutating func pattern() throws(PatternError) -> RegexAST {
         let syntax = try alternation()
         guard next == scalars.count else { throw failure("unopened group: unmatched )") }
         return syntax
@@ -99,6 +102,7 @@ struct PatternParser {
     private mutating func atom() throws(PatternError) -> RegexAST? {
         guard let scalar = take() else { return nil }
         switch scalar {
+        case "." where flags.isIRegexp: return .scalars(ScalarSet([10...10, 13...13]).inverted)
         case ".": return .scalars(try removingLineTerminators(.all, since: next - 1))
         case "^": return .look(.lineStart)
         case "$": return lineEnd
@@ -124,6 +128,7 @@ struct PatternParser {
     func removingLineTerminators(_ set: ScalarSet, since start: Int) throws(PatternError)
         -> ScalarSet
     {
+        if flags.isIRegexp { return set }
         var rest = set.contains(10) ? set.subtracting(.lineFeed) : set
         if flags.endsLinesWithCRLF, rest.contains(13) { rest = rest.subtracting(.carriageReturn) }
         guard !rest.isEmpty || set.isEmpty else {
@@ -152,18 +157,12 @@ struct PatternParser {
     /// Parses the name or flags after `(?`. Returns true if the group consists only of flags and is
     /// already closed.
     private mutating func groupPrefix(since start: Int) throws(PatternError) -> Bool {
-        if skip("=") || skip("!") {
-            throw PatternError("look-around is not supported", at: start)
+        let hasBracket = skip("<")
+        if peek == "=" || peek == "!" {
+            throw PatternError("look-around is not supported; use --and or --not", at: start)
         }
-        if skip("P") {
-            guard skip("<") else { throw failure("expected <name> after (?P") }
-            try groupName(since: start)
-            return false
-        }
-        if skip("<") {
-            if peek == "=" || peek == "!" {
-                throw PatternError("look-around is not supported", at: start)
-            }
+        if hasBracket || skip("P") {
+            guard hasBracket || skip("<") else { throw failure("expected <name> after (?P") }
             try groupName(since: start)
             return false
         }
@@ -192,7 +191,7 @@ struct PatternParser {
             case "U": flags.swapsGreed = isOn
             case "x": flags.isVerbose = isOn
             // These flags only affect matches across lines, so they are accepted and ignored.
-            case "m", "s": break
+            case "m" where !flags.isIRegexp, "s" where !flags.isIRegexp: break
             case "u" where isOn: break
             default: throw PatternError("flag \(scalar) is not supported", at: next - 1)
             }

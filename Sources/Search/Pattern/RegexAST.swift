@@ -3,7 +3,7 @@
 indirect enum RegexAST: Hashable, Sendable {
     /// Matches the empty string at any offset.
     case empty
-    /// Matches one scalar from a set, which never contains a line feed. An empty set never matches.
+    /// Matches one scalar from a set, which may be empty. Only I-Regexp allows a line feed in it.
     case scalars(ScalarSet)
     case look(LookAroundSet)
     case concatenation([RegexAST])

@@ -198,7 +198,8 @@ package struct PatternSet: Sendable {
     /// Returns the requirements that the shared scanner can use, those with long literals first.
     private static func requirements(of query: GrepQuery, _ syntax: RegexAST) -> [Requirement] {
         guard query.target != .keys else { return [] }
-        let lists = query.requiresMatchingLine ? RequiredLiterals(syntax).choices : []
+        let syntaxes = (query.requiresMatchingLine ? [syntax] : []) + query.requiredSyntaxes
+        let lists = syntaxes.flatMap { RequiredLiterals($0).choices }
         let ofPattern = lists.map { Requirement(literals: $0.map(\.bytes)) }
         let ofPath = query.requiredJSONStrings.map { Requirement(literals: $0, isJSON: true) }
         return (ofPattern + ofPath).filter { $0.shortest >= LiteralSetScanner.minLength }.sorted {

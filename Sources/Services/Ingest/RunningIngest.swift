@@ -93,7 +93,8 @@ package struct RunningIngest {
         else {
             try scanner.scan(entry)
             return DocumentWrite(
-                id: writeID, level: level, key: scanner.key, bytes: bytes, range: entry.range)
+                id: writeID, level: level, key: scanner.key, bytes: bytes, range: entry.range,
+                contentType: batch.isText ? .text : .json)
         }
         do {
             let record = try ExportRecord(parsing: Array(bytes[entry.range]))

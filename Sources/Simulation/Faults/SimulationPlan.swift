@@ -111,6 +111,8 @@ package struct SimulationPlan: Sendable {
     package private(set) var hasQuorumGreps = false
     /// Whether most values are encoded, as in a fifth of the runs without a memory limit.
     package private(set) var hasEncodedValues = false
+    /// Whether clients count and sort records that were written before the faults.
+    package private(set) var hasRecords = false
     /// Whether two clients have a near cache, as in one run in four.
     package private(set) var hasNearCaches = false
     /// Whether two clients follow the change feed or a grep, as in one run in three.
@@ -144,7 +146,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 12
+    package static let latestRevision = 13
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -197,6 +199,8 @@ package struct SimulationPlan: Sendable {
         hasRandomSlices = revision >= 11
         if revision >= 11 { addStalledClients(seed: seed) }
         if revision >= 12 { addCompression(seed: seed) }
+        let keepsRecords = !formsUnderFaults && evictingMemory == nil && fullMemory == nil
+        hasRecords = revision >= 13 && (2...4).contains(seed % 7) && keepsRecords
     }
 
     /// Adds compression, except with full memory, which compressed ballast would never fill.

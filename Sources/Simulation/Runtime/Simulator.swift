@@ -66,6 +66,9 @@ final class Simulator {
     var trackingLinks: [UInt64: SimulatedTrackingLink] = [:]
     var nearCacheChecker = NearCacheChecker()
     lazy var workloadKeys = workload.keys
+    var records: [SimulatedRecord] = []
+    /// Queries about `records` that have a further page, with the rows that they must still return.
+    var nextRecordPages: [(query: GrepQuery, rows: [String])] = []
     var followers: [SimulatedFollower] = []
     /// The connections of the followers, including closed ones, by session.
     var followerConnections: [UInt64: FollowerConnection] = [:]

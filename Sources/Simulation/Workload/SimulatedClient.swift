@@ -46,6 +46,8 @@ struct ClientCall {
         let reads: [Key: Int]
         /// The state against which a grep at QUORUM is checked.
         var quorumStart: QuorumGrepChecker.Start?
+        /// The model's result, if the grep is about the `SimulatedRecord`s.
+        var expectedRows: [String]?
         var hits: [DocumentHit] = []
         /// The grep's summary; nil until the stream ends.
         var summary: GrepSummary?
@@ -91,6 +93,7 @@ struct KeyValueWorkload {
     static func owns(_ key: Key) -> Bool {
         !CoordinationWorkloads.owns(key) && !RedisWorkload.owns(key)
             && !key.bytes.starts(with: StalledClient.keyPrefix.utf8)
+            && !key.bytes.starts(with: "log/".utf8)
     }
 
     var keys: [Key] {

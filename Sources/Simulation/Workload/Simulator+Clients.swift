@@ -28,6 +28,8 @@ extension Simulator {
         }
         if client >= plan.clients {
             beginLedgerCall(of: client, at: machine)
+        } else if !records.isEmpty, random.oneIn(15) {
+            beginRecordQuery(of: client, at: machine)
         } else if plan.hasQuorumGreps, random.oneIn(25) {
             beginQuorumGrep(of: client, at: machine)
         } else if Int.random(in: 0..<60, using: &random) == 0 {
@@ -74,12 +76,13 @@ extension Simulator {
     }
 
     func grep(
-        _ query: GrepQuery, reading reads: [Key: Int] = [:], of client: Int,
-        at machine: SimulatedMachine
+        _ query: GrepQuery, reading reads: [Key: Int] = [:], expecting rows: [String]? = nil,
+        of client: Int, at machine: SimulatedMachine
     ) {
         greps += 1
         log { "c\(client) \(calls.count) grep \(query.pattern) at n\(machine.index)" }
-        let grep = ClientCall.Grep(query: query, reads: reads, quorumStart: quorumStart(of: query))
+        var grep = ClientCall.Grep(query: query, reads: reads, expectedRows: rows)
+        if rows == nil { grep.quorumStart = quorumStart(of: query) }
         send(.grep(query), .grep(grep), of: client, at: machine)
     }
 
@@ -304,11 +307,9 @@ extension Simulator {
     private func receive(_ response: Response, of number: Int) {
         guard case .grep(var grep) = calls[number].purpose else { return }
         guard case .hits(let batch) = response else { return finish(number) }
-        if let last = grep.hits.last, let next = batch.hits.first, next.key <= last.key {
-            violations.append(
-                "grep \(number): hits out of order, \(next.key) after \(last.key) (G1)")
-        }
-        for (left, right) in zip(batch.hits, batch.hits.dropFirst()) where right.key <= left.key {
+        let hits = Array(grep.hits.suffix(1)) + Array(batch.hits)
+        for (left, right) in zip(hits, hits.dropFirst())
+        where grep.query.order == .key && right.key <= left.key {
             violations.append(
                 "grep \(number): hits out of order, \(right.key) after \(left.key) (G1)")
         }
@@ -319,6 +320,7 @@ extension Simulator {
         if let summary = batch.summary {
             if isFinalPhase { checkFinalGrep(grep, summary) }
             checkReads(grep, summary)
+            checkRecords(grep, summary, number)
             checkQuorumGrep(grep, summary, number)
             return finish(number)
         }

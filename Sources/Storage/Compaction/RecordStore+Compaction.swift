@@ -269,10 +269,10 @@ extension RecordStore {
         mayUseReserve: Bool = false
     ) -> Bool {
         let size = record.footprint
-        guard let to = segments.append(size, to: queue, mayUseReserve: mayUseReserve) else {
+        guard let to = segments.append(copyOf: record, to: queue, mayUseReserve: mayUseReserve)
+        else {
             return false
         }
-        segments.bases.pointer(to).copyMemory(from: record.start, byteCount: size)
         compactor.copiedBytes += UInt64(size)
         let from = RecordAddress(slot: slot.pointee)
         KeyIndex.move(slot, to: to)

@@ -221,11 +221,10 @@ extension RecordStore {
                 position += copy.size
                 let (from, hash) = (RecordAddress(segment: number, offset: offset), hash(of: copy))
                 guard let slot = index.slot(at: from, hash) else { continue }
-                guard let to = segments.append(copy.size, to: queue) else {
+                guard let to = segments.append(copyOf: copy, to: queue) else {
                     compressor.isPaused = true
                     return false
                 }
-                segments.bases.pointer(to).copyMemory(from: copy.start, byteCount: copy.size)
                 let stored = segments.bases.record(from)
                 partitions[hash.tableNumber].resize(from: stored.size, to: copy.size)
                 totals.resize(from: stored.size, to: copy.size)

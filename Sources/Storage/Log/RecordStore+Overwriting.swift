@@ -20,6 +20,7 @@ extension RecordStore {
         versionHistory.insert(versionOf: stored)
         addToCounters(source, replacing: stored)
         RecordWriter.write(source, at: segments.bases.pointer(address))
+        segments.didWrite(at: address)
         // Mark the record as accessed, so that eviction treats it as recently written.
         if configuration.evictsOrSpills { slot.pointee |= KeyIndex.accessedBit }
         if configuration.evictsOnlyExpiring, source.storedExpiry != 0 {

@@ -5,10 +5,10 @@ import CLinux
 /// The segment stays mapped while the snapshot is retained. Snapshots taken together contain each
 /// key of the store exactly once, regardless of later compaction.
 package struct SegmentSnapshot: Sendable {
-    private let segment: MemorySegment
+    let segment: MemorySegment
     /// The length of the record data in bytes, including dead records.
     package let tail: Int
-    private let dead: DeadRecordBitmap
+    let dead: DeadRecordBitmap
     /// The segment's search index, if any. It covers a prefix of the segment that may end before
     /// the tail.
     package let index: SerializedSearchIndex?
@@ -18,19 +18,7 @@ package struct SegmentSnapshot: Sendable {
     package let isCold: Bool
     /// The dictionaries of the entire store, for a `RecordDecompressor`.
     package let dictionaries: [ValueDictionary]
-
-    init(
-        segment: MemorySegment, tail: Int, dead: DeadRecordBitmap, index: SerializedSearchIndex?,
-        serial: UInt64, isCold: Bool, dictionaries: [ValueDictionary]
-    ) {
-        self.segment = segment
-        self.tail = tail
-        self.dead = dead
-        self.index = index
-        self.serial = serial
-        self.isCold = isCold
-        self.dictionaries = dictionaries
-    }
+    package let zoneMap: ZoneMap
 
     /// Returns whether both snapshots show the same segment with the same live records.
     package func hasSameRecords(as other: SegmentSnapshot) -> Bool {
@@ -41,7 +29,7 @@ package struct SegmentSnapshot: Sendable {
     package var withoutIndex: SegmentSnapshot {
         SegmentSnapshot(
             segment: segment, tail: tail, dead: dead, index: nil, serial: serial, isCold: isCold,
-            dictionaries: dictionaries)
+            dictionaries: dictionaries, zoneMap: zoneMap)
     }
 
     /// The encoded records up to the tail, including headers. Valid while the snapshot is retained.

@@ -44,6 +44,7 @@ struct SegmentState {
     /// Marks the dead records. The bitmap is empty until a record dies, and snapshots share it
     /// copy-on-write.
     var dead = DeadRecordBitmap()
+    var zoneMap = ZoneMap()
 
     var isFree: Bool { segment == nil }
     /// Whether the segment holds full records rather than the in-memory stubs of spilled ones. Only
@@ -57,7 +58,7 @@ struct SegmentState {
         guard let segment, queue != .stubs else { return nil }
         return SegmentSnapshot(
             segment: segment, tail: tail, dead: dead, index: searchIndex, serial: serial,
-            isCold: isCold, dictionaries: dictionaries)
+            isCold: isCold, dictionaries: dictionaries, zoneMap: zoneMap)
     }
 }
 

@@ -14,7 +14,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
     /// The number of `releaseIdleSpare` calls since a freed segment was last retained for reuse.
     private var spareAge = 0
     let maxSegmentSize: Int
-    private let firstSegmentSize: Int
+    let firstSegmentSize: Int
 
     private(set) var count = 0
     /// The total and dead bytes of segments spilled to disk. The other byte counters cover memory
@@ -61,7 +61,7 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
 
     /// Records larger than this get a dedicated segment, so that sealing a segment wastes little
     /// space.
-    private var maxSharedRecordSize: Int { maxSegmentSize / 8 }
+    var maxSharedRecordSize: Int { maxSegmentSize / 8 }
 
     /// Prefetches the bitmap word that `markDead` will write.
     @inline(__always)
@@ -201,12 +201,11 @@ struct SegmentTable: ~Copyable, @unchecked Sendable {
         return RecordAddress(segment: number, offset: offset)
     }
 
-    /// Returns the size of the next segment. Sizes grow with the data already stored, so that a
-    /// small store uses little memory.
-    func newSegmentSize(for size: Int) -> Int {
-        let minSize = size + MemorySegment.padding
-        return size > maxSharedRecordSize
-            ? minSize : max(minSize, min(maxSegmentSize, max(firstSegmentSize, usedBytes)))
+    /// Enters a record that was just written in its segment's zone map.
+    @inline(__always)
+    mutating func didWrite(at address: RecordAddress) {
+        let record = bases.record(address)
+        states[address.segment].zoneMap.insert(record, at: address.offset)
     }
 
     mutating func openNext(

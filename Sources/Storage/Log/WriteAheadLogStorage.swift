@@ -258,6 +258,7 @@ extension RecordStore {
             let offset = persisted.offset(of: record)
             let isLive = !dead.contains(offset) && outcome.add(record)
             if isLive, !lacksDictionary(for: record) {
+                segments.didWrite(at: RecordAddress(segment: number, offset: offset))
                 let hash = index.hash(of: record)
                 index.prefetchDirectory(hash)
                 found.append((record, hash))

@@ -101,10 +101,12 @@ extension RecordStore {
         if stub.isExpiring, stub.isExpired(at: compactor.now) {
             return convertToTombstone(stub, slot)
         }
-        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true) else {
+        guard let to = segments.append(stub.size, to: .main, mayUseReserve: true)
+        else {
             return false
         }
         segments.bases.pointer(to).copyMemory(from: stub.coldRecord.start, byteCount: stub.size)
+        segments.didWrite(at: to)
         compactor.copiedBytes += UInt64(stub.size)
         replace(slot, stub, by: to)
         return true
@@ -179,8 +181,7 @@ extension RecordStore {
     mutating func addressToIndex(of record: RecordView, at address: RecordAddress) -> RecordAddress
     {
         guard segments.states[address.segment].isCold else { return address }
-        if !record.isWorthSpilling, let copy = segments.append(record.size, to: .unspillable) {
-            segments.bases.pointer(copy).copyMemory(from: record.start, byteCount: record.size)
+        if !record.isWorthSpilling, let copy = segments.append(copyOf: record, to: .unspillable) {
             markDead(address, record.size)
             return copy
         }

@@ -1,7 +1,7 @@
 package import GrepvineClient
 package import GrepvineDistCore
 
-/// Lists and reads the selected keys at QUORUM, for `backup create` and `export`, and retries
+/// Lists and reads the selected keys for `backup create`, `export` and `keys --long`, and retries
 /// transient failures. The number of keys in a batch adapts so that it has about 4 MiB of values.
 package struct EntryReader {
     private static let maxBytes = 4 << 20
@@ -12,10 +12,15 @@ package struct EntryReader {
     /// The first page is not retried, so that a wrong address fails at once.
     private var retryLimit = Duration.zero
     private let maxBatchSize: Int
+    private let level: Consistency
     private var batchSize = 16
 
-    package init(_ values: ResolvedSettings, maxBatchSize: Int) throws(CommandError) {
-        pages = try KeyPager(values, fromAllOwners: true, consistency: .quorum)
+    package init(_ values: ResolvedSettings, maxBatchSize: Int, atQuorum: Bool = true)
+        throws(CommandError)
+    {
+        pages = try KeyPager(
+            values, fromAllOwners: atQuorum, consistency: atQuorum ? .quorum : .one)
+        level = atQuorum ? .quorum : .one
         self.maxBatchSize = maxBatchSize
     }
 
@@ -29,9 +34,9 @@ package struct EntryReader {
     ) async throws(Failure) -> [(key: Key, result: Result<Entry, Failure>)] {
         if unread.isEmpty { unread = try await nextPage(client)[...] }
         retryLimit = .seconds(30)
-        let batch = unread.prefix(batchSize)
+        let (batch, level) = (unread.prefix(batchSize), self.level)
         let results = try await RetryPolicy(limit: retryLimit).run { () throws(Failure) in
-            try await Failure.catching { try await Self.read(batch, client) }
+            try await Failure.catching { try await Self.read(batch, level, client) }
         }
         unread.removeFirst(batch.count)
         let bytes = results.values.reduce(0) { $0 + ((try? $1.get().value.count) ?? 0) }
@@ -53,17 +58,17 @@ package struct EntryReader {
     }
 
     private static func read(
-        _ keys: ArraySlice<Key>, _ client: Client
+        _ keys: ArraySlice<Key>, _ level: Consistency, _ client: Client
     ) async throws -> [Key: Result<Entry, Failure>] {
         do {
-            return try await client.get(keys, consistency: .quorum).mapValues { .success($0) }
+            return try await client.get(keys, consistency: level).mapValues { .success($0) }
         } catch let failure as Failure where failure.affectsOneKey {
             // Find the affected keys by reading each key alone.
         }
         var results: [Key: Result<Entry, Failure>] = [:]
         for key in keys {
             do {
-                results[key] = try await client.get(key, consistency: .quorum).map { .success($0) }
+                results[key] = try await client.get(key, consistency: level).map { .success($0) }
             } catch let failure as Failure where failure.affectsOneKey {
                 results[key] = .failure(failure)
             }

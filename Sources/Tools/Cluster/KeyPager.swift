@@ -56,6 +56,9 @@ extension Command {
                 + " that no key matched, 3 that some partitions could not be searched."
         ]
     ) { invocation in
+        if invocation.values.toggle("long") || invocation.values.toggle("json") {
+            return try await invocation.listKeyDetails()
+        }
         var pages = try KeyPager(invocation.values, consistency: invocation.values.grepConsistency)
         let output = invocation.console.output
         let counts = invocation.values.toggle("count")

@@ -13,7 +13,8 @@ extension Command {
         ]
     ) { invocation in
         let prefix = try Key.checkedPrefix(invocation.arguments.first?.bytes ?? [])
-        let statistics = try await invocation.cluster.use { try await $0.statistics(of: prefix) }
+        let query = StatisticsQuery(prefix: prefix)
+        let statistics = try await invocation.cluster.use { try await $0.statistics(query) }
         invocation.console.output.write(
             invocation.values.toggle("json") ? statistics.json : statistics.table)
         guard let warning = statistics.warning else { return .success }
@@ -35,9 +36,11 @@ extension PrefixStatistics {
         guard !isComplete else { return nil }
         let causes = GrepSummary.IncompleteReason.allCases.filter(reasons.contains).map { reason in
             switch reason {
+            case .unreachable where missingPartitions == 0: "the requests of a node are missing"
             case .unreachable: "no replica is reachable"
             case .deadline: "timed out (--timeout)"
             case .stale: "some keys were counted on replicas that may have missed writes"
+            case .groups: "too many prefixes, so their totals may be too low"
             case .bytes, .overloaded, .unreadable: reason.name
             }
         }

@@ -1,16 +1,19 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineReports
+import GrepvineTransport
 
 extension Command {
     package static let grep = Command(
-        "grep", arguments: "PATTERN [--files PATH…]", arity: 0...100_000,
+        "grep", arguments: "[PATTERN] [--files PATH…]", arity: 0...100_000,
         summary: "Search the cluster's values, or local files, for a pattern.",
         details: [
-            "Flags and output follow ripgrep, with keys in place of paths; results are"
-                + " sorted by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
+            "Flags and output follow ripgrep, with keys in place of paths; the default"
+                + " order is by key. Exit codes: 0 match found, 1 no match, 2 error, 3 some"
                 + " partitions or values could not be searched (see standard error).",
             "Patterns use RE2 syntax and match in linear time; backreferences and"
-                + " look-around are not supported.",
+                + " look-around are not supported. The pattern is optional with --json-path, --and,"
+                + " --not, --total and --count-by.",
             "Values are also searched after removing zlib, gzip, zstd, LZ4, base64 and JSON"
                 + " escapes. Of a binary line, the text around each match is printed, with"
                 + " hexadecimal escapes.",
@@ -75,14 +78,37 @@ struct GrepRun {
             }
         }
         let elapsed = Duration.nanoseconds(CurrentProcess.monotonicNanoseconds - start)
-        printer.finish(summary, elapsed: elapsed, to: &bytes)
+        if request.query.grouping == nil {
+            printer.finish(summary, elapsed: elapsed, to: &bytes)
+        } else {
+            bytes = counts(in: summary, elapsed: elapsed)
+        }
         writeOutput(&bytes)
         _ = console.output.flush()
+        let hasMatches =
+            printer.statistics.documents > 0 || summary.counts.contains { $0.count > 0 }
         let outcome = GrepOutcome(
-            summary, hasMatches: printer.statistics.documents > 0,
+            summary, hasMatches: hasMatches,
             query: request.isQuiet ? nil : request.query, isTerminal: console.errors.isTerminal)
         for message in outcome.messages { console.printMessage("grepvine: \(message)") }
         return outcome.code
+    }
+
+    /// Returns the output of `--total` or `--count-by`.
+    private func counts(in summary: GrepSummary, elapsed: Duration) -> [UInt8] {
+        if request.style.format == .json {
+            var encoder = GrepJSONLinesEncoder(request.query.output)
+            encoder.grouping = request.query.grouping
+            var buffer = IOBuffer()
+            encoder.startBatch(GrepBatch(stream: 0, hits: [], summary: summary), elapsed: elapsed)
+            encoder.append(to: &buffer, upTo: .max)
+            return buffer.bytes
+        }
+        return summary.counts.reduce(into: [UInt8]()) { bytes, group in
+            bytes += "\(group.count)\(request.query.grouping == .total ? "" : " ")".utf8
+            ChangePrinter.appendEscaped(group.value, to: &bytes)
+            bytes.append(.lineFeed)
+        }
     }
 
     /// Writes out `bytes`, flushing immediately only on a terminal.

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineSearch
+import GrepvineTransport
 
 /// The parsed command line of `grep`: the query and the output style.
 struct GrepCommandOptions {
@@ -9,6 +10,16 @@ struct GrepCommandOptions {
     let isQuiet: Bool
     /// The local files to search; nil for a cluster search.
     let files: FileSelection?
+
+    private static let clusterFlags = [
+        "cursor", "max-bytes", "max-reply-bytes", "consistency", "db", "explain", "at-least",
+        "sortr", "timestamps", "total", "count-by",
+    ]
+    /// The flags that apply only to a search that returns hits.
+    private static let hitFlags = [
+        "sort", "sortr", "timestamps", "context", "before-context", "after-context", "null",
+        "stats", "explain", "cursor", "max-reply-bytes",
+    ]
 
     /// Parses the flags and arguments of `grep`. The first of `arguments` is the pattern, unless
     /// `-e` or `-f` was given.
@@ -29,16 +40,7 @@ struct GrepCommandOptions {
                 throw CommandError(
                     "--limit cannot be used with --files; use -m to limit the matches per file")
             }
-            for flag in ["cursor", "max-bytes", "max-reply-bytes", "consistency", "db"]
-            where values.optionalText(flag) != nil {
-                throw CommandError("--\(flag) cannot be used with --files")
-            }
-            guard !values.toggle("explain") else {
-                throw CommandError("--explain cannot be used with --files")
-            }
-            guard values.texts("at-least").isEmpty else {
-                throw CommandError("--at-least cannot be used with --files")
-            }
+            try values.refuse(Self.clusterFlags, with: "files")
             files = FileSelection(values, paths: arguments.map(\.bytes))
         } else if let flag = ["max-depth", "max-filesize"].first(where: {
             values.optionalText($0) != nil
@@ -53,12 +55,17 @@ struct GrepCommandOptions {
         }
         query = Self.query(of: patterns, values)
         query.target = target
-        query.filter = try Self.filter(values)
+        try Self.addFilters(values, to: &query.filter)
         try query.selectKeys(values)
         query.consistency = values.grepConsistency
         query.atLeast = try Self.minVersions(values)
         style = GrepStyle(values, console, files)
-        try configureFormat(values)
+        try configureOrder(values)
+        if values.toggle("total") || values.isGiven("count-by") {
+            try configureGrouping(values)
+        } else {
+            try configureFormat(values)
+        }
         configureContext(values)
         configureBinaryMode(values)
         if let problem = query.targetProblem { throw CommandError(problem) }
@@ -104,6 +111,12 @@ struct GrepCommandOptions {
         }
         if patterns.isEmpty, values.texts("file").isEmpty {
             guard let first = arguments.popFirst() else {
+                // These flags would keep the empty pattern from selecting every line.
+                if !values.toggle("invert-match"), !values.toggle("line-regexp"),
+                    ["json-path", "and", "not", "total", "count-by"].contains(where: values.isGiven)
+                {
+                    return [""]
+                }
                 throw CommandError(
                     "no pattern given; use -l '' to list all text documents that match"
                         + " the filters")
@@ -126,22 +139,33 @@ struct GrepCommandOptions {
         let isLiteral = values.toggle("fixed-strings")
         let matchesEntireLines =
             values.lastEnabled(of: ["line-regexp", "word-regexp"]) == "line-regexp"
-        var query: GrepQuery
-        if patterns.count == 1, !matchesEntireLines {
-            query = GrepQuery(patterns[0])
-            query.options.isLiteral = isLiteral
-        } else {
-            let branches = patterns.map { "(?:\(isLiteral ? escaped($0) : $0))" }
-            // An empty pattern list becomes an empty character class, which matches no line.
-            let joined = branches.isEmpty ? "[^\\x00-\\x{10FFFF}]" : branches.joined(separator: "|")
-            query = GrepQuery(matchesEntireLines ? "^(?:\(joined))$" : joined)
+        let caseFlag = values.lastEnabled(of: ["ignore-case", "case-sensitive", "smart-case"])
+        func ignoresCase(_ pattern: String) -> Bool {
+            caseFlag == "ignore-case"
+                || caseFlag == "smart-case" && !SmartCase.hasUppercase(pattern, isLiteral)
         }
-        query.options.ignoresCase =
-            switch values.lastEnabled(of: ["ignore-case", "case-sensitive", "smart-case"]) {
-            case "ignore-case": true
-            case "smart-case": !patterns.contains { SmartCase.hasUppercase($0, isLiteral) }
-            default: false
-            }
+        let (required, excluded) = (values.texts("and"), values.texts("not"))
+        let foldsCase = ignoresCase("") && patterns.allSatisfy(ignoresCase)
+        // All patterns share the query's options, but smart case decides for each filter alone.
+        let staysLiteral =
+            isLiteral && patterns.count == 1 && !matchesEntireLines
+            && (required + excluded).allSatisfy { ignoresCase($0) == foldsCase }
+        func expression(_ texts: [String]) -> String {
+            let branches = isLiteral && !staysLiteral ? texts.map(escaped) : texts
+            if branches.count == 1, !matchesEntireLines { return branches[0] }
+            // An empty pattern list becomes an empty character class, which matches no line.
+            if branches.isEmpty { return "[^\\x00-\\x{10FFFF}]" }
+            let joined = branches.map { "(?:\($0))" }.joined(separator: "|")
+            return matchesEntireLines ? "^(?:\(joined))$" : joined
+        }
+        func filter(_ text: String) -> String {
+            let flags: String = ignoresCase(text) == foldsCase ? "" : foldsCase ? "(?-i)" : "(?i)"
+            return flags + expression([text])
+        }
+        var query = GrepQuery(expression(patterns))
+        query.filter.required = required.map(filter)
+        query.filter.excluded = excluded.map(filter)
+        (query.options.isLiteral, query.options.ignoresCase) = (staysLiteral, foldsCase)
         query.options.wholeWords = values.toggle("word-regexp") && !matchesEntireLines
         query.options.inverted = values.toggle("invert-match")
         query.options.endsLinesWithCRLF = values.toggle("crlf")
@@ -153,10 +177,15 @@ struct GrepCommandOptions {
         return query
     }
 
-    private static func filter(_ values: ResolvedSettings) throws(CommandError) -> DocumentFilter {
-        var filter = DocumentFilter()
+    private static func addFilters(
+        _ values: ResolvedSettings, to filter: inout DocumentFilter
+    ) throws(CommandError) {
+        for flag in ["and", "not"] where values.texts(flag).contains("") {
+            throw CommandError("--\(flag): the pattern is empty")
+        }
         filter.contentType = values.optionalText("content-type").map(ContentType.init(name:))
-        filter.newerThan = values.optionalDuration("newer-than")
+        (filter.newerThan, filter.notBefore) = try timeBound("newer-than", values)
+        (filter.olderThan, filter.before) = try timeBound("older-than", values)
         for path in values.texts("json-path") {
             do throws(PatternError) {
                 filter.jsonPath = try JSONFilter.joined(filter.jsonPath, path)
@@ -164,7 +193,19 @@ struct GrepCommandOptions {
                 throw CommandError("--json-path: \(error)")
             }
         }
-        return filter
+    }
+
+    private static func timeBound(
+        _ flag: String, _ values: ResolvedSettings
+    ) throws(CommandError) -> (Duration?, WallTime?) {
+        guard let text = values.optionalText(flag) else { return (nil, nil) }
+        if let age = DurationFormat.parse(text), age >= .milliseconds(1) { return (age, nil) }
+        if let time = WallTime(rfc3339: text) ?? WallTime(local: text, now: SystemClock.wall()) {
+            return (nil, time)
+        }
+        throw CommandError(
+            "--\(flag): invalid value `\(text)`; expected a duration such as 15m, or a time such"
+                + " as 09:00, 2026-12-29, '2026-12-29 09:00' or 2026-12-29T09:00:00Z")
     }
 
     private static func minVersions(_ values: ResolvedSettings) throws(CommandError) -> [GrepQuery
@@ -180,6 +221,42 @@ struct GrepCommandOptions {
             minVersions.append(keyVersion)
         }
         return minVersions
+    }
+
+    private mutating func configureOrder(_ values: ResolvedSettings) throws(CommandError) {
+        try values.refuse(["sort"], with: "sortr")
+        if values.isGiven("sortr") { query.order = .newestFirst }
+        guard values.optionalText("sort") == "modified" else { return }
+        guard files == nil else { throw CommandError("--files always sorts by path") }
+        query.order = .oldestFirst
+    }
+
+    /// Selects the groups of a count, and whether it counts lines, matches or documents.
+    private mutating func configureGrouping(_ values: ResolvedSettings) throws(CommandError) {
+        try values.refuse(Self.hitFlags + ["count-by", "limit"], with: "total")
+        try values.refuse(Self.hitFlags, with: "count-by")
+        query.grouping = .total
+        if let text = values.optionalText("count-by") {
+            guard let grouping = GrepGrouping(text) else {
+                throw CommandError(
+                    "--count-by: invalid value `\(text)`; expected a JSON path such as"
+                        + " '$.status', match, prefix, or a duration such as 5m")
+            }
+            query.grouping = grouping
+        }
+        if values.toggle("json") { style.format = .json }
+        if values.toggle("files-without-match") {
+            query.output = .keysWithoutMatch
+        } else if values.toggle("files-with-matches") {
+            guard query.grouping != .match else { throw CommandError("a count by match has no -l") }
+            query.output = .keys
+        } else if values.toggle("count-matches") || style.onlyMatching, !query.options.inverted {
+            query.output = .matchCounts
+        } else if query.target == .keys || query.target == .unreadableValues
+            || (query.pattern.isEmpty && query.filter.jsonPath != nil)
+        {
+            query.output = .keys
+        }
     }
 
     /// Selects the output format. Counting takes precedence over listing keys, as in ripgrep.

@@ -6,7 +6,7 @@ struct GrepFollow: FeedPrinter {
     /// The flags that apply only to a search that ends.
     private static let refusedFlags = [
         "files", "delete", "expire", "dry-run", "yes", "no-wait", "explain", "stats", "max-bytes",
-        "max-reply-bytes", "at-least",
+        "max-reply-bytes", "at-least", "sortr", "total", "count-by", "older-than",
     ]
     private static let followFlags = ["skip-existing", "cursor-file", "once", "retry-for"]
 
@@ -23,11 +23,9 @@ struct GrepFollow: FeedPrinter {
             guard let flag = followFlags.first(where: values.isGiven) else { return nil }
             throw CommandError("--\(flag) requires --follow")
         }
-        if let flag = refusedFlags.first(where: values.isGiven) {
-            throw CommandError("--\(flag) cannot be used with --follow")
-        }
-        guard values.optionalText("sort") != "path" else {
-            throw CommandError("--sort path cannot be used with --follow")
+        try values.refuse(refusedFlags, with: "follow")
+        if let order = values.optionalText("sort"), order != "none" {
+            throw CommandError("--sort \(order) cannot be used with --follow")
         }
         guard values["consistency"] == nil || request.query.consistency == .quorum else {
             throw CommandError("--follow always searches the existing documents at QUORUM")

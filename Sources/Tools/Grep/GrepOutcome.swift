@@ -25,7 +25,7 @@ package struct GrepOutcome: Hashable {
         let cursor = isTerminal ? nil : summary.cursor
         let continuationHint = cursor.map { "; continue with --cursor \($0)" } ?? ""
         var messages: [String] = []
-        if !summary.coversAllPartitions {
+        if !summary.missing.isEmpty || !summary.reasons.isSubset(of: [.unreadable, .groups]) {
             let hint = summary.deadlinePassed ? continuationHint : ""
             messages.append("incomplete: \(Self.describeMissing(summary))\(hint)")
         }
@@ -35,6 +35,14 @@ package struct GrepOutcome: Hashable {
                 "incomplete: \(count) compressed \(count == 1 ? "value is" : "values are")"
                     + " unreadable and may hide a match; list the keys with"
                     + " `grepvine grep --unreadable`")
+        }
+        if summary.reasons.contains(.groups) {
+            messages.append(
+                "incomplete: too many distinct values (the limit is \(GrepGrouping.maxGroups)), or"
+                    + " too long ones; groups are missing and the counts are lower bounds")
+        }
+        if summary.ungrouped > 0, query != nil {
+            messages.append("not counted: \(summary.ungrouped) without a value at the JSON path")
         }
         if summary.limitReached, let query {
             messages.append(
@@ -65,7 +73,7 @@ package struct GrepOutcome: Hashable {
                 case .stale:
                     "the live replicas may have missed writes, or lack the version given by"
                         + " --at-least"
-                case .unreadable: nil
+                case .unreadable, .groups: nil
                 }
             }
         let count = summary.missing.count

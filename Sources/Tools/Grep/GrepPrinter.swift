@@ -8,8 +8,8 @@ struct GrepPrinter {
     private var hasPrintedLines = false
     /// The state of the document being printed, while more of its hits are to come.
     private var current: DocumentProgress?
-    private let linePrinter: LinePrinter
-    private let json = RipgrepJSONEncoder()
+    private var linePrinter: LinePrinter
+    private var json = RipgrepJSONEncoder()
 
     /// Running totals for a document whose hits arrive in several batches.
     private struct DocumentProgress {
@@ -33,6 +33,11 @@ struct GrepPrinter {
         _ hit: DocumentHit, isExplicit: Bool = false, isLast: Bool = true, to bytes: inout [UInt8]
     ) {
         guard !style.omitsHits else { return statistics.add(hit, isFirst: true, printed: 0) }
+        if style.timestamps {
+            let time = hit.version.clock.wall.rfc3339
+            json.writeTime = time
+            linePrinter.timestamp = Array("\(time) ".utf8)
+        }
         let start = bytes.count
         let isFirst = current == nil
         var document = current ?? DocumentProgress(nextLine: hit.lines.first?.number ?? 1)
@@ -104,6 +109,7 @@ struct GrepPrinter {
     }
 
     private func printKeyLine(_ hit: DocumentHit, to bytes: inout [UInt8]) {
+        bytes += linePrinter.timestamp
         linePrinter.print(key: hit.key, to: &bytes)
         printEncodings(hit, to: &bytes)
         bytes += style.endsKeysWithNUL ? [0] : style.lineEnd
@@ -123,6 +129,7 @@ struct GrepPrinter {
     private mutating func printBinary(
         _ key: Key, at offset: Int, stoppedEarly: Bool, to bytes: inout [UInt8]
     ) {
+        bytes += linePrinter.timestamp
         if style.showsKeys {
             linePrinter.print(key: key, to: &bytes)
             bytes += ": ".utf8
@@ -137,6 +144,7 @@ struct GrepPrinter {
 
     private func printCount(_ count: Int, _ hit: DocumentHit, to bytes: inout [UInt8]) {
         guard count > 0 else { return }
+        bytes += linePrinter.timestamp
         if style.showsKeys {
             linePrinter.print(key: hit.key, to: &bytes)
             bytes += style.endsKeysWithNUL ? [0] : style.matchSeparator

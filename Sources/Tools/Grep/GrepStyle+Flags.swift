@@ -13,6 +13,7 @@ extension GrepStyle {
         color = console.usesColor(values.text("color"), evenOffTerminal: isPretty)
         onlyMatching = values.toggle("only-matching")
         offsets = values.toggle("byte-offset")
+        timestamps = values.toggle("timestamps")
         trims = values.toggle("trim")
         statistics = values.toggle("stats")
         omitsHits = values.toggle("stats") && values.toggle("quiet")

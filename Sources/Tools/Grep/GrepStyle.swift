@@ -23,6 +23,8 @@ struct GrepStyle: Hashable, Sendable {
     var columns = false
     /// Prints the byte offset in the document of each line, or of each match with `onlyMatching`.
     var offsets = false
+    /// Prints the time of each document's last write (`--timestamps`).
+    var timestamps = false
     var color = false
     /// Prints only the matched text, one match per line (`-o`).
     var onlyMatching = false

@@ -5,6 +5,8 @@ import GrepvineReports
 /// matches highlighted.
 struct LinePrinter {
     private let style: GrepStyle
+    /// The time of the current document and a space; empty without `--timestamps`.
+    var timestamp: [UInt8] = []
 
     init(_ style: GrepStyle) { self.style = style }
 
@@ -46,6 +48,7 @@ struct LinePrinter {
         to bytes: inout [UInt8]
     ) {
         let separator = line.isMatch ? style.matchSeparator : style.contextFieldSeparator
+        if style.timestamps, !(style.heading && style.showsKeys) { bytes += timestamp }
         if !style.heading, style.showsKeys {
             print(key: key, to: &bytes)
             bytes += style.endsKeysWithNUL ? [0] : separator

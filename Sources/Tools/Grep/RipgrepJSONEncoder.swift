@@ -6,8 +6,11 @@ import GrepvineJSON
 /// document, and the completeness of the result. Time and bytes searched per document are unknown
 /// and written as 0.
 struct RipgrepJSONEncoder {
+    /// The `time` member of the current document's records; nil for none.
+    var writeTime: String?
+
     func begin(_ hit: DocumentHit, to bytes: inout [UInt8]) {
-        Self.appendRecord("begin", hit.key, to: &bytes) { json in
+        appendRecord("begin", hit.key, to: &bytes) { json in
             if hit.version > .zero { json.member("version", "\(hit.version)") }
             if !hit.encodings.isEmpty { json.member("encodings", hit.encodings.names) }
         }
@@ -16,7 +19,7 @@ struct RipgrepJSONEncoder {
     /// Appends the `end` record of a document. `hit` holds the document's totals, and `size` is the
     /// number of bytes printed for it.
     func end(_ hit: DocumentHit, printed size: Int, to bytes: inout [UInt8]) {
-        Self.appendRecord("end", hit.key, to: &bytes) { json in
+        appendRecord("end", hit.key, to: &bytes) { json in
             json.member("binary_offset", hit.binaryOffset)
             json.object("stats") { json in
                 json.object("elapsed") { Self.write(.zero, isSorted: false, to: &$0) }
@@ -63,7 +66,7 @@ struct RipgrepJSONEncoder {
     func append(
         _ line: DocumentHit.Line, of key: Key, to bytes: inout [UInt8]
     ) {
-        Self.appendRecord(line.isMatch ? "match" : "context", key, to: &bytes) { json in
+        appendRecord(line.isMatch ? "match" : "context", key, to: &bytes) { json in
             json.member("lines", data: Array(line.terminatedBytes))
             json.member("line_number", line.number)
             json.member("absolute_offset", line.offset)
@@ -81,13 +84,14 @@ struct RipgrepJSONEncoder {
 
     /// Appends one JSON line about a document. The `members` closure writes the fields of its
     /// `data` object that follow `path`.
-    private static func appendRecord(
+    private func appendRecord(
         _ type: String, _ key: Key, to bytes: inout [UInt8], _ members: (inout JSONWriter) -> Void
     ) {
         JSONWriter.appendLine(to: &bytes) { json in
             json.member("type", type)
             json.object("data") { json in
                 json.member("path", data: key.bytes)
+                if let writeTime { json.member("time", writeTime) }
                 members(&json)
             }
         }

@@ -1,4 +1,4 @@
-/// The ripgrep flags that `grep` does not support, each with an explanation for the error message.
+/// The flags of ripgrep and journalctl that `grep` does not support, each with an explanation.
 enum UnsupportedGrepFlags {
     static let reasons: [String: String] = {
         let captures = "capture groups are not recorded, so matches cannot be replaced"
@@ -10,6 +10,8 @@ enum UnsupportedGrepFlags {
             "--multiline-dotall": lines, "--null-data": lines, "--pcre2": linear, "-P": linear,
             "--hidden": ignoring, "--no-ignore": ignoring, "-u": ignoring,
             "--unrestricted": ignoring,
+            "--since": "use --newer-than", "--until": "use --older-than",
+            "--reverse": "use --sortr modified to print the newest first",
             "--passthru": "use -C with a large number to show non-matching lines",
             "--encoding": "documents are always searched as UTF-8",
             "-E": "documents are always searched as UTF-8",

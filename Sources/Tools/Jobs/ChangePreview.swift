@@ -34,6 +34,7 @@ struct ChangePreview {
         listing.query.pattern = ""
         listing.query.options = GrepQuery.Options()
         listing.query.filter.jsonPath = nil
+        (listing.query.filter.required, listing.query.filter.excluded) = ([], [])
         unreadableKeys = try await Self.search(listing, client, keeping: Self.maxUnreadableKeys)
             .keys
     }

@@ -84,8 +84,13 @@ extension Job {
             rows.append(("prefix", String(decoding: work.query.keyPrefix, as: UTF8.self)))
         }
         if let database = work.query.database { rows.append(("database", "\(database)")) }
-        rows += work.query.filter.globs.map { ("glob", $0) }
-        if let path = work.query.filter.jsonPath { rows.append(("JSON path", path)) }
+        let filter = work.searchQuery.filter
+        rows += filter.globs.map { ("glob", $0) }
+        rows += filter.required.map { ("and", $0) }
+        rows += filter.excluded.map { ("not", $0) }
+        if let path = filter.jsonPath { rows.append(("JSON path", path)) }
+        if let time = filter.notBefore { rows.append(("newer than", time.rfc3339)) }
+        if let time = filter.before { rows.append(("older than", time.rfc3339)) }
         if case .expire(let ttl) = work.action { rows.append(("TTL", DurationFormat.text(ttl))) }
         if let cutoff = work.cutoff { rows.append(("cutoff", cutoff.wall.rfc3339)) }
         return rows

@@ -137,6 +137,12 @@ extension ResolvedSettings {
         return !settings.contains { $0.flag == flag && $0.kind == .toggle } || toggle(flag)
     }
 
+    /// Throws if `flag` is given together with one of `others`.
+    func refuse(_ others: [String], with flag: String) throws(CommandError) {
+        guard isGiven(flag), let other = others.first(where: isGiven) else { return }
+        throw CommandError("--\(other) cannot be used with --\(flag)")
+    }
+
     /// Returns whichever of these mutually exclusive flags was enabled last on the command line.
     func lastEnabled(of flags: [String]) -> String? {
         flagOrder.last { flags.contains($0) && toggle($0) }

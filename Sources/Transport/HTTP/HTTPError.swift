@@ -4,7 +4,7 @@ package struct HTTPError: Error, Hashable, Sendable {
     package let status: Int
     package let reason: String
 
-    init(_ status: Int, _ reason: String) {
+    package init(_ status: Int, _ reason: String) {
         self.status = status
         self.reason = reason
     }

@@ -62,6 +62,9 @@ struct ArgumentParser {
     private mutating func parseLong(_ word: RawArgument) throws(CommandError) {
         let (flag, inlineValue) = word.flagAndValue
         if let setting = command.settings.first(where: { $0.flag == flag }) {
+            // `git grep` writes `--and -e PATTERN` and `--and --not -e PATTERN`.
+            if word == "--and", rest.first == "--not" { return }
+            if word == "--and" || word == "--not", rest.first == "-e" { rest.removeFirst() }
             try set(setting, "--\(flag)", inlineValue)
         } else if flag.hasPrefix("no-"), inlineValue == nil,
             let setting = command.settings.first(where: {

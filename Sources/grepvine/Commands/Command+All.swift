@@ -4,7 +4,8 @@ import GrepvineTools
 extension Command {
     static let all: [Command] = [
         .serve, .dev, .load, .importDocuments, .export,
-        .grep, .watch, .keys, .stats, .get, .set, .del, .ttl, .expire, .lock, .mcp, .status, .ready,
+        .grep, .watch, .keys, .stats, .top,
+        .get, .set, .del, .ttl, .expire, .lock, .mcp, .status, .ready,
         .members, .topology, .topologyPlan, .topologyApply, .topologyAbort, .leave, .remove, .check,
         .jobs, .jobsList, .jobsShow, .jobsCancel, .jobsWait,
         .explain, .inspect, .backupCreate, .backupVerify, .backupList, .restore, .repair,

@@ -39,7 +39,7 @@ extension Command {
         "grep": [
             "ignore-case", "fixed-strings", "line-number", "count", "files-with-matches",
             "context", "prefix", "glob", "json-path", "newer-than", "limit", "files", "json",
-            "db", "follow", "delete", "server",
+            "and", "not", "sortr", "total", "count-by", "db", "follow", "delete", "server",
         ],
         "import": [
             "prefix", "key", "ttl", "consistency", "restart", "from", "overwrite", "dry-run",
@@ -73,6 +73,10 @@ extension Command {
             UsageExample(
                 "grep -l sku --json-path '$.price > 5' --json-path '$.active == true'",
                 "list the keys of matching JSON documents that satisfy both conditions"),
+            UsageExample(
+                "grep error --not debug --sortr modified --limit 20 --timestamps",
+                "print the last 20 errors with their times"),
+            UsageExample("grep --count-by '$.status'", "count the JSON documents of each status"),
             UsageExample(
                 "grep --follow error --prefix logs/", "keep printing matches as they are written"),
             UsageExample(
@@ -188,6 +192,7 @@ extension Command {
         "check": [
             UsageExample("check --safe-to-stop n2", "exit with code 0 if n2 can be restarted now")
         ],
+        "top": [UsageExample("top --prefix user:", "rank the keys that begin with user:")],
         "stats": [UsageExample("stats logs/", "count the keys that begin with logs/")],
         "explain": [
             UsageExample("explain greeting", "show the key's owners, preferred owner first")

@@ -77,13 +77,22 @@ extension Setting {
             "content-type", .choice(["bytes", "text", "json"]),
             "Search only documents of this content type."),
         matching(
-            "newer-than", .duration(.milliseconds(1)...DurationFormat.maxDuration),
-            "Search only documents written within this duration."),
+            "newer-than", .text("TIME"),
+            "Search only documents written since this time: an age such as 15m, a local time such"
+                + " as 09:00, 2026-12-29 or '2026-12-29 09:00', or RFC 3339."),
+        matching("older-than", .text("TIME"), "Search only documents written before this time."),
+        matching(
+            "and", .repeated(.text("PATTERN")),
+            "Search only documents in which a line also matches this pattern; may be repeated."),
+        matching(
+            "not", .repeated(.text("PATTERN")),
+            "Search only documents in which no line matches this pattern; may be repeated."),
         matching(
             "json-path", .repeated(.text("PATH")),
             "Search only JSON documents in which this path exists or this comparison"
                 + " holds, such as '$.user.name' or '$.items[*].price > 10'. If given several"
-                + " times, all must hold, as with && in a path."),
+                + " times, all must hold. A filter may use &&, ||, !, parentheses and"
+                + " search(PATH, 'REGEX')."),
         matching(
             "raw", .toggle, "Search only the stored bytes of values, without decoding."),
         matching("keys", .toggle, "Search key names instead of values, and print the keys."),
@@ -170,8 +179,17 @@ extension Setting {
             "max-columns-preview", .toggle, "Print a preview of lines that exceed --max-columns."),
         output("trim", .toggle, "Remove leading whitespace from each printed line."),
         output(
-            "sort", .choice(["path", "none"]),
-            "Accepted for compatibility with ripgrep; hits are always sorted by key."),
+            "sort", .choice(["path", "modified", "none"]),
+            "Sort by key, which is the default, or by the time of the last write, oldest first."),
+        output("sortr", .choice(["modified"]), "Sort by the time of the last write, newest first."),
+        output("timestamps", .toggle, "Print the time of each document's last write, in UTC."),
+        output(
+            "total", .toggle,
+            "Print only the number of matching lines; of documents with -l, of matches with -o."),
+        Setting(
+            flag: "count-by", .text("GROUP"), .output, for: ["grep"],
+            "Print a count for each value of a JSON path such as '$.status', for each `match`, key"
+                + " `prefix`, or interval such as 5m. --limit applies to the groups."),
         output("stats", .toggle, "Print statistics after the results; also works with -q."),
         output("json", .toggle, "Print results as JSON Lines, in ripgrep's format."),
         output(

@@ -17,8 +17,11 @@ extension Setting {
 
     static let importAndExport: [Setting] = [
         Setting(
+            flag: "format", .choice(["json", "lines"]), default: .text("json"), .load,
+            for: ["import"], "json reads NDJSON or a JSON array; lines stores each line as text."),
+        Setting(
             flag: "key", .text("FIELD"), .load, for: ["import"],
-            "Top-level field that holds each document's key. Default: keys are generated."),
+            "Member that holds each key, such as id or user.id. Default: keys are generated."),
         Setting(
             flag: "ttl", .duration(.milliseconds(1)...DurationFormat.maxDuration), .load,
             for: ["import"],

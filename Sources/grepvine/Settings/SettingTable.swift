@@ -244,7 +244,7 @@ extension Setting {
             "get", "set", "del", "ttl", "expire", "lock", "grep", "keys", "status", "members",
             "explain", "repair", "load", "bench", "keyring list", "keyring add", "keyring use",
             "keyring remove", "config set", "config list", "await-sync", "backup create", "restore",
-            "mcp", "import", "export", "watch", "stats",
+            "mcp", "import", "export", "watch", "stats", "top",
         ] + accessCommands + ruleCommands + chaosCommands + topologyCommands + jobCommands
 
     private static let keyListingCommands = ["keys", "backup create", "export"]
@@ -262,7 +262,7 @@ extension Setting {
             key: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("5s"), .connection,
             for: clientCommands.filter {
-                !["grep", "watch", "stats", "await-sync", "jobs wait"].contains($0)
+                !["grep", "watch", "stats", "top", "await-sync", "jobs wait"].contains($0)
                     && !(keyListingCommands + rebalanceCommands).contains($0)
             }
                 + ["config show"],
@@ -274,7 +274,7 @@ extension Setting {
                 + " default does not apply."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(600))),
-            default: .text("30s"), .connection, for: ["stats"],
+            default: .text("30s"), .connection, for: ["stats", "top"],
             "Timeout for counting all keys."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
@@ -334,8 +334,12 @@ extension Setting {
 
     private static let general: [Setting] = [
         Setting(
-            flag: "prefix", .raw("KEYPREFIX"), .general, for: keySelectingCommands,
+            flag: "prefix", .raw("KEYPREFIX"), .general, for: keySelectingCommands + ["top"],
             "Only keys that begin with this prefix."),
+        Setting(
+            flag: "limit", .integer(1...100), default: .text("10"), .general, for: ["top"],
+            "Number of rows in each table."),
+        Setting(flag: "once", .toggle, .general, for: ["top"], "Print once, also on a terminal."),
         Setting(
             flag: "glob", short: "g", .repeated(.text("GLOB")), .general,
             for: keySelectingCommands,
@@ -358,13 +362,16 @@ extension Setting {
             flag: "count", short: "c", .toggle, .output, for: ["keys"],
             "Print only the number of keys."),
         Setting(
+            flag: "long", short: "l", .toggle, .output, for: ["keys"],
+            "Print each key's type, bytes and time to live, as --json does. Reads the values."),
+        Setting(
             flag: "null", short: "0", .toggle, .output, for: ["keys"],
             "Terminate each key with a NUL byte instead of a newline, for `xargs -0`."),
         Setting(
             flag: "json", .toggle, .output,
             for: [
                 "get", "set", "status", "members", "explain", "repair", "await-sync", "config show",
-                "config set", "config list", "bench", "inspect", "stats",
+                "config set", "config list", "bench", "inspect", "stats", "top", "keys",
                 "load", "import", "version",
                 "keyring list", "keyring add", "keyring use", "keyring remove",
             ] + accessCommands + ruleCommands + chaosCommands + topologyCommands,

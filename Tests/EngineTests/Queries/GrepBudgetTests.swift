@@ -44,7 +44,7 @@ struct GrepBudgetTests {
         #expect(result.hits.allSatisfy { $0.matchingLines == 600 })
         #expect(result.hits.map(\.key) == result.hits.map(\.key).sorted())
         #expect(test.metrics.grep.searchesOutOfBytes == 1)
-        #expect(test.metrics.grep.incomplete == [0, 0, 1, 0, 0, 0])
+        #expect(test.metrics.grep.incomplete == [0, 0, 1, 0, 0, 0, 0])
     }
 
     @Test("a page that ends before the replica's last batch reports the byte limit (G2, G3)")
@@ -183,7 +183,7 @@ struct GrepBudgetTests {
                 "-OOM all replicas have reached their limit"))
         #expect(TestHTTPClient(test).get("/v1/grep?pattern=x").status == 503)
         #expect(test.metrics.grep.searchesRejected == 2)
-        #expect(test.metrics.grep.incomplete == [0, 0, 0, 2, 0, 0])
+        #expect(test.metrics.grep.incomplete == [0, 0, 0, 2, 0, 0, 0])
         http.close()
         #expect(client.call("GREP", "needle", "FILES").hasPrefix("*2\r\n*50\r\n"))
     }

@@ -178,7 +178,7 @@ struct GrepMinimumVersionTests {
         #expect((.milliseconds(1000)..<(.milliseconds(1100))).contains(result.time))
         // Skipped partitions are not scanned. The last attempt allows stale data.
         #expect(test.metrics.grep.searches == 4 && test.metrics.grep.searchedBytes < 15_000)
-        #expect(test.metrics.grep.incomplete == [0, 0, 0, 0, 1, 0])
+        #expect(test.metrics.grep.incomplete == [0, 0, 0, 0, 1, 0, 0])
         #expect(!test.hasOpenGreps)
     }
 

@@ -184,6 +184,44 @@ struct PrefixStatisticsTests {
         #expect(try Self.result(of: test) { _ = cluster.exchange() }.total.keys == 5)
     }
 
+    private static func top(
+        _ query: StatisticsQuery, on test: TestNode, step: () -> Void = {}
+    ) throws -> GrepvineTop {
+        test.node.handle(.request(.statistics(query), id, deadline: nil), at: test.now)
+        let statistics = try result(of: test) {
+            step()
+            test.advance(.milliseconds(2))
+        }
+        return GrepvineTop(statistics, prefix: query.prefix)
+    }
+
+    @Test("top counts each command once, and only within the user's scope")
+    func hotKeys() throws {
+        let test = TestNode()
+        let redis = TestRedisClient(test)
+        for line in ["SET a/1 x", "GET a/1", "GET a/1", "SADD a/s member", "SET b x"] {
+            _ = try redis.value(line)
+        }
+        var query = StatisticsQuery(prefix: [], limit: 5)
+        let entry = KeyScope.Entry(pattern: KeyPattern(prefix: Array("a/".utf8)), databases: .all)
+        query.restriction = GrepRestriction(scope: KeyScope([entry]), user: "ann")
+        let top = try Self.top(query, on: test)
+        #expect(top.hot.map { $0.share } == [0.75, 0.25])
+        #expect(top.largest.map { $0.key.description } == ["a/s", "a/1"])
+    }
+
+    @Test("top adds the requests of all nodes, and sizes each key once", arguments: [true, false])
+    func clusterTop(includesSizes: Bool) throws {
+        let cluster = try Self.cluster(keys: 10)
+        for test in cluster.nodes { test.node.context.hotKeys.record(Key("z")) }
+        for _ in 0..<2 { cluster.nodes[1].node.context.hotKeys.record(Key("y")) }
+        let query = StatisticsQuery(prefix: [], limit: 5, includesSizes: includesSizes)
+        let top = try Self.top(query, on: cluster.nodes[0]) { _ = cluster.exchange() }
+        #expect(top.isComplete)
+        #expect(top.hot.map { $0.key.description } == ["z", "y"])
+        #expect(top.prefixes.map { $0.keys } == (includesSizes ? [5, 5] : []))
+    }
+
     @Test("the requests of a node are limited, and end with their connection")
     func limit() {
         let test = TestNode()

@@ -14,6 +14,13 @@ struct QuorumGrepCluster {
 
         var keys: [Key] { hits.map(\.key) }
         var isComplete: Bool { summary?.isComplete ?? false }
+        /// `key:number` for each line, and `value=count` for each group.
+        var rows: [String] {
+            var rows: [String] = []
+            for hit in hits { rows += hit.lines.map { "\(hit.key):\($0.number)" } }
+            for group in summary?.counts ?? [] { rows.append("\(group.text)=\(group.count)") }
+            return rows
+        }
         var lines: [String] {
             hits.flatMap(\.lines).map { String(decoding: $0.bytes, as: UTF8.self) }
         }
@@ -48,8 +55,10 @@ struct QuorumGrepCluster {
     /// Runs a grep at QUORUM.
     ///
     /// - Parameter afterSnapshots: Runs once the replicas have taken their snapshots.
+    /// - Parameter afterStep: Runs after each round of frames and searches, counted from 1.
     func grep(
-        _ configure: (inout GrepQuery) -> Void = { _ in }, afterSnapshots: () -> Void = {}
+        _ configure: (inout GrepQuery) -> Void = { _ in }, afterSnapshots: () -> Void = {},
+        afterStep: (Int) -> Void = { _ in }
     ) -> Result {
         var query = GrepQuery("needle")
         query.consistency = .quorum
@@ -58,8 +67,9 @@ struct QuorumGrepCluster {
         _ = cluster.exchange()
         afterSnapshots()
         var result = Result()
-        for _ in 0..<500 where result.summary == nil {
+        for number in 1...500 where result.summary == nil {
             if !step(&result) { cluster.advance(.milliseconds(100)) }
+            afterStep(number)
         }
         while step(&result) {}
         return result

@@ -66,8 +66,11 @@ struct HTTPBodyTests {
             (["\(start) HTTP/1.1", "Host: a"] + headers + ["", ""]).joined(separator: "\r\n").utf8)
     }
 
-    private static func gzipped(_ method: String, _ body: [UInt8], chunkSize: Int) -> [UInt8] {
-        var bytes = head(method + " /e", "Content-Encoding: gzip", "Transfer-Encoding: chunked")
+    private static func gzipped(
+        _ method: String, _ body: [UInt8], chunkSize: Int, coding: String = "gzip"
+    ) -> [UInt8] {
+        var bytes = head(
+            method + " /e", "Content-Encoding: \(coding)", "Transfer-Encoding: chunked")
         for start in stride(from: 0, to: body.count, by: chunkSize) {
             let chunk = body[start...].prefix(chunkSize)
             bytes += Array("\(String(chunk.count, radix: 16))\r\n".utf8) + chunk + [13, 10]
@@ -85,6 +88,23 @@ struct HTTPBodyTests {
         #expect(send(Self.hello + Self.world) == "hello world")
         #expect(send(Self.full)?.utf8.count == Self.limit)
         #expect(!http.isClosing && http.test.node.metrics.http.bufferedBytes == 0)
+    }
+
+    @Test(
+        "deflate and zstd bodies are decoded, unless truncated or with a window above 8 MiB",
+        arguments: [
+            ("deflate", "789ccb48cdc9c90700062c0215", true), ("deflate", "cb48cdc9c90700", true),
+            ("zstd", "28b52ffd006829000068656c6c6f", true),
+            ("zstd", "28b52ffd007029000068656c6c6f", false),
+        ])
+    func codings(_ coding: String, _ hexadecimal: String, _ isValid: Bool) throws {
+        func send(_ body: [UInt8]) -> TestHTTPResponse {
+            let request = Self.gzipped("POST", body, chunkSize: 1, coding: coding)
+            return TestHTTPResponse(Self.client().send(request))
+        }
+        let body = try #require([UInt8](hexadecimal: hexadecimal))
+        #expect((send(body).body == "hello") == isValid)
+        #expect(send(Array(body.dropLast())).status == 400)
     }
 
     @Test(

@@ -32,12 +32,24 @@ struct HTTPIngestTests {
         "a request that can never succeed gets 422",
         arguments: [
             ("key=id", "{}\n[]"), ("key=", "{}"), ("ttl=5", "{}"), ("ttl=0s", "{}"),
+            ("format=csv", "{}"), ("format=lines&key=id", "{}"),
             ("consistency=two", "{}"), ("colour=red", "{}"), ("prefix=%FFgrepvine", "{}"),
         ])
     func hopeless(_ query: String, _ body: String) {
         let fixture = IngestFixture(TestNode())
         #expect(fixture.post(query, body).status == 422)
         #expect(fixture.keyCount() == 0)
+    }
+
+    @Test("text gets one hint as JSON, and is stored once as lines")
+    func text() {
+        let (fixture, body, once) = (IngestFixture(owners: 3), "a,b\n\n1,2", ["Idempotency-Key: k"])
+        let refused = fixture.post("", body)
+        #expect(refused.has(422, "format=lines") && !refused.has(422, #""line":3"#))
+        for _ in 0..<2 {
+            #expect(fixture.post("format=lines", body, once).has(200, #""stored":3,"#))
+        }
+        #expect(fixture.post("", body, once).status == 409)
     }
 
     @Test("the reply stays below 4 KiB however many lines are rejected")
@@ -295,7 +307,7 @@ struct HTTPIngestTests {
         let fixture = IngestFixture(TestNode())
         #expect(fixture.post("", "{}").status == 200)
         #expect(fixture.clients[0].get("/favicon.png").status == 404)
-        #expect(fixture.post("", "{}", ["Content-Encoding: zstd"]).status == 415)
+        #expect(fixture.post("", "{}", ["Content-Encoding: br"]).status == 415)
         #expect(fixture.clients[0].call("POST /logs", body: "{}").status == 404)
         #expect(fixture.nodes[0].metrics.ingest.refusedRequests == 2)
     }

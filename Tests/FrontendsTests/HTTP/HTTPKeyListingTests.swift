@@ -44,6 +44,7 @@ struct HTTPKeyListingTests {
             ("prefix=", ["a", "a/", "a/b/c", "a/b/d", "a/b0", "a/c", "a0", "b::c::d", "list"]),
             ("delimiter=/", ["a", "a/", "a0", "b::c::d", "list"]),
             ("prefix=a/&delimiter=/", ["a/", "a/b/", "a/b0", "a/c"]),
+            ("delimiter=c&delimiter=:&delimiter=/", ["a", "a/", "a0", "b:", "list"]),
             ("prefix=b&delimiter=::", ["b::"]), ("prefix=z", []),
         ], [1, 2, 1000])
     func order(_ row: (query: String, names: [String]), limit: Int) throws {

@@ -58,6 +58,10 @@ struct HTTPSessionTests {
         .get("/x", 404, "not-found", "unknown path /x; valid paths are /livez"),
         .get("/livez/", 404, "not-found", "unknown path /livez/"),
         .get("/v1/grep", 400, "bad-request", "pattern is required"),
+        .get("/v1/grep?and=", 400, "bad-request", "'and' or 'not' is empty"),
+        .get(
+            "/v1/grep?pattern=x&countby=match&files", 400, "bad-request",
+            "a count by match cannot count documents"),
         .get(RejectionCase.grep + "(", 400, "bad-pattern", "unclosed group"),
         .get(
             RejectionCase.grep + "%4", 400, "bad-request",

@@ -61,7 +61,7 @@ enum MessageCorpus {
         .grepNext(stream: .max), .grepCancel(stream: 0),
         .changes(ChangeQuery()), .changes(changeQuery(.existing)),
         .changes(changeQuery(.cursor("AbC-_"))), .changesNext(stream: .max),
-        .changesCancel(stream: 0), .statistics(StatisticsQuery(prefix: [0, 255])),
+        .changesCancel(stream: 0), .statistics(StatisticsQuery(prefix: [0, 255], limit: 3)),
         .trackedGet("k"), .trackedGet("k", atLeast: version), .invalidations(after: 7),
         .prefixRule("k"),
         .topology, .members, .explain("k"), .settings, .health, .keyring(.list),
@@ -93,6 +93,7 @@ enum MessageCorpus {
 
     static let fullQuery: GrepQuery = {
         var query = GrepQuery("naïve")
+        (query.order, query.filter.before) = (.newestFirst, WallTime(milliseconds: 7))
         query.options.isLiteral = true
         query.options.wholeWords = true
         query.output = .lineCounts
@@ -140,6 +141,7 @@ enum MessageCorpus {
     static let statistics: PrefixStatistics = {
         var statistics = PrefixStatistics()
         statistics.add([.text: .init(keys: 3, expiringKeys: 2, bytes: .max), .set: .init(keys: 1)])
+        statistics.ranking.largest["k"] = .init(amount: 9, count: 1, type: .set)
         (statistics.missingPartitions, statistics.reasons) = (1024, [.deadline, .stale])
         return statistics
     }()
@@ -147,6 +149,8 @@ enum MessageCorpus {
     static let recentQuery: GrepQuery = {
         var query = GrepQuery("new")
         query.filter.newerThan = .seconds(90)
+        (query.filter.required, query.filter.excluded) = (["a", "b"], ["c"])
+        (query.filter.olderThan, query.grouping) = (.seconds(9), .interval(.seconds(60)))
         return query
     }()
 
@@ -293,7 +297,8 @@ enum MessageCorpus {
     static let summary: GrepSummary = {
         var summary = GrepSummary()
         summary.missing = [Partition(number: 0), Partition(number: 1023)]
-        summary.reasons = [.deadline, .overloaded, .stale, .unreadable]
+        summary.reasons = [.deadline, .overloaded, .stale, .unreadable, .groups]
+        (summary.counts, summary.ungrouped) = ([GrepCount([0, 255], count: 70_000)], 3)
         summary.unreadableValues = 300
         summary.limitReached = true
         summary.cursor = "AbC-_"

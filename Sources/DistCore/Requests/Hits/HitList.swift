@@ -181,11 +181,23 @@ package struct HitList: Hashable, Sendable {
         unsafe bytes.withUnsafeBytes { unsafe Slot(of: entries[index].key(in: $0).bytes).partition }
     }
 
-    /// Compares the key at `index` with a key of another list. The result is negative, zero or
+    /// Returns the position after the hit at `index`.
+    package func position(at index: Int, in order: GrepQuery.Order) -> GrepPosition {
+        GrepPosition(key: key(at: index), rank: order.rank(of: entries[index].version.clock))
+    }
+
+    package func lastPosition(in order: GrepQuery.Order) -> GrepPosition? {
+        entries.isEmpty ? nil : position(at: entries.count - 1, in: order)
+    }
+
+    /// Compares the hit at `index` with a hit of another list. The result is negative, zero or
     /// positive, as that of `memcmp`.
-    package func compareKey(at index: Int, with otherIndex: Int, of other: borrowing HitList) -> Int
-    {
+    package func compare(
+        at index: Int, with otherIndex: Int, of other: borrowing HitList, in order: GrepQuery.Order
+    ) -> Int {
         let (left, right) = (entries[index], other.entries[otherIndex])
+        let ranks = (order.rank(of: left.version.clock), order.rank(of: right.version.clock))
+        if ranks.0 != ranks.1 { return ranks.0 < ranks.1 ? -1 : 1 }
         return unsafe bytes.withUnsafeBytes { own in
             unsafe other.bytes.withUnsafeBytes {
                 unsafe Self.compare(left.key(in: own), right.key(in: $0))

@@ -1,11 +1,11 @@
-/// JSON documents that one node validates and writes to their owners (design decision 0080).
+/// Documents that one node validates and writes to their owners (design decision 0080).
 ///
 /// Repeating a batch is safe, because each document gets the same key again. Of several documents
 /// with one key, the last wins, also across the batches that a connection sends.
 package struct IngestBatch: Hashable, Sendable {
     /// The source of the part of each key that follows the prefix.
     package enum Keys: Hashable, Sendable {
-        /// The string or integer in the top-level member with this name.
+        /// The string or integer in the member with this name or path, such as `user.id`.
         case field([UInt8])
         /// The stem, followed by the document's ordinal as `ordinalWidth` hexadecimal digits.
         case generated(stem: [UInt8])
@@ -20,6 +20,8 @@ package struct IngestBatch: Hashable, Sendable {
     package var consistency: Consistency?
     /// Whether a document in the format of `ExportRecord` restores the key that it describes.
     package var acceptsRecords: Bool
+    /// Whether the documents are lines of text instead of JSON objects. Keys must be generated.
+    package var isText: Bool
     package var documents: DocumentBuffer
     /// The keys that the caller may write; nil for all keys. The front end sets it. It is not part
     /// of the encoding, so a client can neither set nor remove it.
@@ -27,7 +29,7 @@ package struct IngestBatch: Hashable, Sendable {
 
     package init(
         prefix: [UInt8], keys: Keys, expiration: Expiration = .never,
-        consistency: Consistency? = nil, acceptsRecords: Bool = false,
+        consistency: Consistency? = nil, acceptsRecords: Bool = false, isText: Bool = false,
         documents: DocumentBuffer = DocumentBuffer()
     ) {
         self.prefix = prefix
@@ -35,6 +37,7 @@ package struct IngestBatch: Hashable, Sendable {
         self.expiration = expiration
         self.consistency = consistency
         self.acceptsRecords = acceptsRecords
+        self.isText = isText
         self.documents = documents
     }
 }

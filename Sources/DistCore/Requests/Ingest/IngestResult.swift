@@ -18,6 +18,18 @@ package struct IngestResult: Hashable, Sendable {
         for error in errors { insert(error) }
     }
 
+    /// Whether the input seems to be in another format, because no document was a JSON object.
+    package var isWrongFormat: Bool {
+        let codes = [IngestError.invalidJSON, IngestError.notAnObject]
+        return stored == 0 && !errors.isEmpty && errors.allSatisfy { codes.contains($0.code) }
+    }
+
+    /// Returns the advice for such input, given the option that selects lines of text.
+    package static func formatHint(_ option: String) -> String {
+        "expected a JSON object on each line, or an array of objects; use \(option) for text or"
+            + " CSV, and `jq -c .` for indented JSON"
+    }
+
     package mutating func reject(_ error: IngestError) {
         rejected += 1
         insert(error)

@@ -16,15 +16,18 @@ package enum JobSpecification: Hashable, Sendable {
     /// job erases. Their hash replaces the pattern, so that a repeated request is still recognised.
     var redacted: JobSpecification {
         guard case .grep(var job) = self else { return self }
-        let texts = [job.query.pattern, job.query.filter.jsonPath ?? ""] + job.query.filter.globs
+        let texts = [job.query.pattern] + job.query.filter.texts
         var bytes: [UInt8] = []
         for text in texts { bytes += "\(text.utf8.count):\(text)".utf8 }
+        for _ in job.query.filter.required { bytes += "+".utf8 }
+        for _ in job.query.filter.excluded { bytes += "-".utf8 }
         bytes += "/".utf8
         let hash = SipHash.hash(bytes + job.query.keyPrefix, SipHash.Key(low: 0, high: 0))
         job.query.pattern = hash.low.hexadecimal
         job.query.keyPrefix = []
         job.query.filter.jsonPath = nil
         job.query.filter.globs = []
+        (job.query.filter.required, job.query.filter.excluded) = ([], [])
         return .grep(job)
     }
 
@@ -52,17 +55,21 @@ package enum JobSpecification: Hashable, Sendable {
             return length > Self.maxTextLength ? "the name of the file is too long" : nil
         case .grep(let job):
             if restarts { return "only an import can be restarted" }
+            guard job.query.order == .key, job.query.grouping == nil else {
+                return "the query of a job cannot be sorted by time or counted"
+            }
             if let problem = job.searchQuery.targetProblem { return problem }
             if case .expire(let ttl) = job.action, !GrepJob.lifetimes.contains(ttl) {
                 return "the time to live must be between 1 ms and 100 years"
             }
             let (query, filter) = (job.query, job.query.filter)
-            let texts = [query.pattern, filter.jsonPath ?? ""] + filter.globs
+            let texts = [query.pattern] + filter.texts
             let length = texts.reduce(query.keyPrefix.count) { $0 + $1.utf8.count }
             if length > Self.maxTextLength {
                 return "the pattern and filters of a job have \(length) bytes, the limit is"
                     + " \(Self.maxTextLength)"
             }
+            if let problem = filter.sizeProblem { return problem }
             let limits = [query.limit, query.maxBytes, query.maxReplyBytes].compactMap(\.self)
             let isWhole = limits.isEmpty && query.cursor == nil && query.partitions == nil
             return isWhole && query.atLeast.isEmpty && !query.options.searchesAllOwners
@@ -120,9 +127,7 @@ package struct GrepJob: Hashable, Sendable {
         var search = query
         search.consistency = .quorum
         if search.output != .keysWithoutMatch { search.output = .keys }
-        if let age = search.filter.newerThan, let cutoff {
-            (search.filter.newerThan, search.filter.notBefore) = (nil, cutoff.wall + (.zero - age))
-        }
+        if let cutoff { search.filter.resolveAges(at: cutoff.wall) }
         return search
     }
 

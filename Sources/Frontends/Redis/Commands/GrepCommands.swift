@@ -31,7 +31,10 @@ enum GrepCommands {
             var grep = try GrepRequestBuilder(command: arguments)
             try grep.restrict(toDatabase: client.state.database)
             grep.query.restriction = client.caller.grepRestriction
-            let buffer = GrepReplyBuffer(grep.query, started: node.now.instant)
+            // The cursor of a truncated reply must have the same bounds as the search.
+            grep.query.filter.resolveAges(at: node.now.wall)
+            let buffer = GrepReplyBuffer(
+                grep.query, includesTimes: grep.includesTimes, started: node.now.instant)
             guard isInExec else {
                 let command = PendingCommand(
                     .grep(grep.query, timeout: grep.timeout), .grep(buffer), requestCount: 1,
@@ -48,27 +51,36 @@ enum GrepCommands {
     static func append(_ grep: GrepReplyBuffer, _ version: RESPVersion, to output: inout IOBuffer) {
         output.appendArrayHeader(2)
         grep.hits.bytes.withUnsafeBytes { bytes in
-            switch grep.query.output {
-            case .lines: appendLines(of: grep, bytes, to: &output)
-            case .lineCounts, .matchCounts:
-                output.appendArrayHeader(grep.hits.count)
-                for hit in grep.hits.entries {
-                    output.appendArrayHeader(2)
-                    output.appendBulk(grep.name(of: hit.key(in: bytes)))
-                    output.appendInteger(hit.totals.matchingLines)
-                }
-            case .keys, .keysWithoutMatch:
-                output.appendArrayHeader(grep.hits.count)
-                for hit in grep.hits.entries {
-                    output.appendBulk(grep.name(of: hit.key(in: bytes)))
-                }
+            if grep.query.grouping != nil { return appendCounts(of: grep, to: &output) }
+            if grep.query.output == .lines { return appendLines(of: grep, bytes, to: &output) }
+            let hasCount = grep.query.output == .lineCounts
+            let width = (hasCount ? 2 : 1) + (grep.includesTimes ? 1 : 0)
+            output.appendArrayHeader(grep.hits.count)
+            for hit in grep.hits.entries {
+                if width > 1 { output.appendArrayHeader(width) }
+                output.appendBulk(grep.name(of: hit.key(in: bytes)))
+                if hasCount { output.appendInteger(hit.totals.matchingLines) }
+                if grep.includesTimes { output.appendBulk(hit.version.clock.wall.rfc3339) }
             }
         }
         append(grep.summary ?? GrepSummary(), of: grep, version, to: &output)
     }
 
+    /// Writes the total, or the value and the count of each group.
+    private static func appendCounts(of grep: GrepReplyBuffer, to output: inout IOBuffer) {
+        let (counts, grouping) = (grep.summary?.counts ?? [], grep.query.grouping)
+        if grouping == .total, let total = counts.first { return output.appendInteger(total.count) }
+        let hidden = DatabaseKeyPrefix.prefix(grouping == .prefix ? grep.query.database ?? 0 : 0)
+        output.appendArrayHeader(counts.count)
+        for group in counts {
+            output.appendArrayHeader(2)
+            output.appendBulk(Array(group.value.dropFirst(hidden.count)))
+            output.appendInteger(group.count)
+        }
+    }
+
     /// Writes the key, line number and text of each line. If context lines were requested, a fourth
-    /// element is `match` or `context`.
+    /// element is `match` or `context`. The time, if requested, comes last.
     private static func appendLines(
         of grep: GrepReplyBuffer, _ bytes: UnsafeRawBufferPointer, to output: inout IOBuffer
     ) {
@@ -76,13 +88,15 @@ enum GrepCommands {
         output.appendArrayHeader(grep.hits.entries.reduce(0) { $0 + $1.lineCount })
         for hit in grep.hits.entries {
             let name = grep.name(of: hit.key(in: bytes))
+            let time = grep.includesTimes ? hit.version.clock.wall.rfc3339 : nil
             var lines = HitLineReader(hit.lines(in: bytes))
             while let line = lines.next() {
-                output.appendArrayHeader(hasContext ? 4 : 3)
+                output.appendArrayHeader((hasContext ? 4 : 3) + (time == nil ? 0 : 1))
                 output.appendBulk(name)
                 output.appendInteger(line.number)
                 output.appendBulk(line.text)
                 if hasContext { output.appendBulk(line.isMatch ? "match" : "context") }
+                if let time { output.appendBulk(time) }
             }
         }
     }
@@ -91,7 +105,7 @@ enum GrepCommands {
         _ summary: GrepSummary, of grep: GrepReplyBuffer, _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
-        output.appendMapHeader(11, version)
+        output.appendMapHeader(grep.query.grouping == nil ? 11 : 12, version)
         output.appendBulk("complete")
         output.appendBoolean(summary.isComplete, version)
         output.appendBulk("missing")
@@ -120,6 +134,9 @@ enum GrepCommands {
         output.appendInteger(summary.unreadableValues)
         output.appendBulk("encodings")
         grep.hits.bytes.withUnsafeBytes { appendEncodings(of: grep, $0, to: &output) }
+        guard grep.query.grouping != nil else { return }
+        output.appendBulk("ungrouped")
+        output.appendInteger(summary.ungrouped)
     }
 
     /// Writes an array of the key and the names of its encodings for each hit that has any. These

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineEngine
 import GrepvineJSON
 
 extension MCPTool {
@@ -7,7 +8,8 @@ extension MCPTool {
         description: "Returns the keys that were written or deleted since a cursor, and the next"
             + " cursor. Without a cursor it starts now, so call it once before you read. A key"
             + " that changed several times may appear only with its latest version, and a change"
-            + " may be repeated. After a gap or a flush, list or grep the documents again.",
+            + " may be repeated. After a gap or a flush, list or grep the documents again."
+            + " With a pattern or filter, it returns only matching writes, without values.",
         isReadOnly: true,
         parameters: [
             MCPParameter("cursor", "The cursor of the previous call of this tool."), .prefix,
@@ -18,7 +20,7 @@ extension MCPTool {
                 "wait", .integer(0...30), "Seconds to wait if there is no change yet. Default: 0."),
             MCPParameter(
                 "limit", .integer(1...200), "The maximum number of changes. Default: 100."),
-        ],
+        ] + MCPParameter.filters,
         output: .covered([
             "changes": .array(
                 of: .object(
@@ -66,6 +68,9 @@ struct MCPChanges: MCPToolRun {
         query.maxBatchEvents = arguments.integer("limit") ?? 100
         query.maxBatchBytes = MCPResult.maxBytes / 2
         wait = .seconds(arguments.integer("wait") ?? 0)
+        var grep = try arguments.grep()
+        (grep.query.keyPrefix, grep.query.output) = (query.prefix, .keys)
+        if grep.testsContent { query.grep = grep.query }
     }
 
     func start() -> MCPToolStep { .send(.changes(query)) }
@@ -102,7 +107,9 @@ struct MCPChanges: MCPToolRun {
                 value: change.value.map { MCPExcerpt($0) })
         case .flush(let version): Item(kind: "flush", version: version)
         case .gap(let gap): Item(kind: "gap", gap: gap)
-        case .hit, .endOfExisting: nil
+        case .hit(let hit):
+            Item(kind: "set", key: MCPKeyText.encoded(hit.key.bytes), version: hit.version)
+        case .endOfExisting: nil
         }
     }
 

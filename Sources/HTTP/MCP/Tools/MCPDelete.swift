@@ -1,5 +1,7 @@
 import GrepvineDistCore
+import GrepvineEngine
 import GrepvineJSON
+import GrepvineSearch
 
 /// The deletion of one key, optionally at a version.
 struct MCPKeyDelete: MCPToolRun {
@@ -8,9 +10,15 @@ struct MCPKeyDelete: MCPToolRun {
 
     init(_ arguments: MCPArguments) throws(Failure) {
         (key, version) = (try arguments.key(), try arguments.version())
+        let query = try arguments.grep().query
+        guard query.pattern.isEmpty, query.filter == DocumentFilter() else {
+            throw .badArgument("patterns and filters apply to a prefix, not to a key")
+        }
     }
 
-    func start() -> MCPToolStep {
+    func start() -> MCPToolStep { Self.delete(key, at: version) }
+
+    fileprivate static func delete(_ key: Key, at version: Version?) -> MCPToolStep {
         guard let version else { return .send(.delete(key, .quorum)) }
         let precondition = VersionPrecondition(required: .versions([version]))
         let command = AtomicCommand(batching: [AtomicCommand("del")], if: .meets(precondition))
@@ -33,6 +41,9 @@ struct MCPPrefixDelete: MCPToolRun {
     /// The index of the key that is being deleted; nil during the listing.
     private var next: Int?
     private var deleted = 0
+    /// Whether filters select the keys. Each key is then deleted only at the version that matched.
+    private let isFiltered: Bool
+    private var hasChangedKeys = false
 
     static let maxKeys = 1000
     private static let maxDuration = Duration.seconds(10)
@@ -43,7 +54,15 @@ struct MCPPrefixDelete: MCPToolRun {
         guard arguments.text("version") == nil else {
             throw .badArgument("version applies to a key, not to a prefix")
         }
-        list = MCPList(try KeyListing(prefix: prefix, limit: Self.maxKeys))
+        var listing = try KeyListing(prefix: prefix, limit: Self.maxKeys)
+        let grep = try arguments.grep()
+        if let problem = GrepJob(grep.query, .delete).patternProblem { throw .badArgument(problem) }
+        (listing.query.pattern, listing.query.filter) = (grep.query.pattern, grep.query.filter)
+        if grep.testsContent {
+            (listing.query.options, listing.query.output) = (grep.query.options, .keys)
+        }
+        isFiltered = grep.testsContent || grep.query.filter != DocumentFilter()
+        list = MCPList(listing)
     }
 
     mutating func start() -> MCPToolStep { list.start() }
@@ -54,12 +73,13 @@ struct MCPPrefixDelete: MCPToolRun {
             do { step = try list.receive(response, elapsed: elapsed) } catch {
                 throw error.with(.notApplied)
             }
-            guard case .finish = step else { return step }
-            return proceed(at: 0, mayContinue: true)
+            // A further grep is left to the next call, because its cursor would lack the ages.
+            guard case .send(.grepNext) = step else { return proceed(at: 0, mayContinue: true) }
+            return step
         }
         switch WriteOutcome(response) {
         case .applied(_, let existed): deleted += existed ? 1 : 0
-        case .unmet: throw Failure(unexpected: response)
+        case .unmet: hasChangedKeys = true
         case .failed(let failure):
             let key = MCPKeyText.excerpt(list.listing.page.keys[index].key)
             throw Failure(
@@ -73,8 +93,10 @@ struct MCPPrefixDelete: MCPToolRun {
     private mutating func proceed(at index: Int, mayContinue: Bool) -> MCPToolStep {
         let keys = list.listing.page.keys
         next = index
-        if index < keys.count, mayContinue { return .send(.delete(keys[index].key, .quorum)) }
-        let hasMore = index < keys.count || list.listing.hasMore
+        if index < keys.count, mayContinue {
+            return MCPKeyDelete.delete(keys[index].key, at: isFiltered ? keys[index].version : nil)
+        }
+        let hasMore = index < keys.count || list.listing.hasMore || hasChangedKeys
         let coverage = MCPCoverage(list.listing.summary, hasMore: hasMore, cursor: nil)
         return .finish(MCPResult(deleted: deleted, coverage))
     }

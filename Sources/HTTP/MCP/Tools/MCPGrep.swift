@@ -7,18 +7,18 @@ extension MCPTool {
     static let grep = MCPTool(
         name: "grep", title: "Search documents",
         description: "Searches all documents for lines that match a regular expression, in the"
-            + " syntax of ripgrep, and returns them in key order. A complete result reflects every"
+            + " syntax of ripgrep, and returns or counts them. A complete result reflects every"
             + " write that was acknowledged before the call. Lines are cut to"
             + " \(MCPExcerpt.maxBytes) bytes around the first match; use read for the rest."
             + " Compression, base64 and JSON escapes are removed first.",
         isReadOnly: true,
-        parameters: [
-            MCPParameter("pattern", isRequired: true, "The pattern; it cannot span lines."),
+        parameters: MCPParameter.filters + MCPParameter.ages + [
             .prefix,
             MCPParameter("glob", "A Redis KEYS pattern for the whole key: *.md. ! excludes."),
-            MCPParameter("json_path", "Only JSON documents that satisfy this, such as $.n > 5."),
-            MCPParameter("literal", .flag, "Take the pattern as plain text."),
-            MCPParameter("ignore_case", .flag, "Match regardless of case."),
+            MCPParameter("order", .choice(["key", "newest", "oldest"]), "Default: key."),
+            MCPParameter("timestamps", .flag, "Show when each document was written."),
+            MCPParameter("total", .flag, "Return only the number of hits. Needs no pattern."),
+            MCPParameter("count_by", "Count by a JSON path, match, prefix or a duration (1h)."),
             MCPParameter("raw", .flag, "Search only the stored bytes, without decoding."),
             MCPParameter("key_names", .flag, "Search the keys instead of the documents."),
             MCPParameter(
@@ -30,10 +30,14 @@ extension MCPTool {
                     + " matching lines in each document."),
             MCPParameter(
                 "limit", .integer(1...1000),
-                "The maximum number of matching lines, or else of documents. Default: 100."),
+                "The maximum number of matching lines, documents or groups. Default: 100."),
             .cursor,
         ],
-        output: .covered(["documents": .array(of: grepDocument), "unreadable_values": .integer]),
+        output: .covered([
+            "documents": .array(of: grepDocument), "unreadable_values": .integer,
+            "counts": .array(of: .object(["value": .string, "count": .integer])),
+            "ungrouped": .integer.described("Hits without a value at the path of count_by."),
+        ]),
         makeRun: { arguments throws(Failure) in try MCPGrep(arguments) })
 
     /// The schema of a hit. It names the members only in its description, because the official
@@ -41,7 +45,7 @@ extension MCPTool {
     private static let grepDocument = OpenAPISchema.any.with("type", .text("object")).described(
         "A document: key and version. The output counts adds count. The output lines adds lines,"
             + " a list of objects with line (the number), text, match (false for context) and"
-            + " truncated. A decoded document has encodings.")
+            + " truncated. A decoded document has encodings, and timestamps adds time.")
 }
 
 /// One page of a grep at QUORUM. If the hits exceed the size of a result, the grep is cancelled and
@@ -62,31 +66,22 @@ struct MCPGrep: MCPToolRun {
     private var position: GrepPosition?
     private var isFull = false
     private var summary = GrepSummary()
+    private let includesTimes: Bool
 
-    /// The arguments that are options of every grep, with their names in `GrepOption.table`.
     private static let options = [
-        "glob": "glob", "jsonpath": "json_path", "fixed": "literal", "ignorecase": "ignore_case",
-        "context": "context", "limit": "limit", "raw": "raw", "keynames": "key_names",
-        "unreadable": "unreadable",
+        "glob", "context", "limit", "raw", "key_names", "unreadable", "total", "count_by",
     ]
 
     init(_ arguments: MCPArguments) throws(Failure) {
-        do throws(GrepOptionError) {
-            var builder = try GrepRequestBuilder(pattern: arguments.bytes("pattern"))
-            for option in GrepOption.table {
-                guard let value = Self.options[option.name].flatMap({ arguments.values[$0] })
-                else { continue }
-                try builder.set(option, value)
-            }
-            query = builder.query
-        } catch {
-            throw .badArgument(error.message)
-        }
-        // Agents send an empty string for an argument that they do not need.
-        query.filter.globs.removeAll { $0.isEmpty }
+        query = try arguments.grep(Self.options, defaultPattern: nil).query
+        includesTimes = arguments.flag("timestamps")
+        if arguments.text("order") == "newest" { query.order = .newestFirst }
+        if arguments.text("order") == "oldest" { query.order = .oldestFirst }
         query.keyPrefix = try arguments.keyBytes("prefix")
         if arguments.text("output") == "keys" { query.output = .keys }
-        if arguments.text("output") == "counts" { query.output = .lineCounts }
+        if arguments.text("output") == "counts", query.grouping == nil {
+            query.output = .lineCounts
+        }
         (query.limit, query.cursor) = (query.limit ?? 100, arguments.cursor)
         (query.consistency, query.maxReplyBytes) = (.quorum, 4 << 20)
         if let problem = query.targetProblem { throw .badArgument(problem) }
@@ -100,12 +95,19 @@ struct MCPGrep: MCPToolRun {
         }
         guard case .hits(let batch) = response else { throw Failure(unexpected: response) }
         for index in batch.hits.indices where !isFull { add(index, of: batch.hits) }
+        let hasAge = query.filter.newerThan != nil || query.filter.olderThan != nil
         guard let last = batch.summary else {
             let stream = batch.stream
-            return .send(isFull ? .grepCancel(stream: stream) : .grepNext(stream: stream))
+            return .send(
+                isFull && !hasAge ? .grepCancel(stream: stream) : .grepNext(stream: stream))
         }
         summary = last
-        return isFull ? .send(.topology) : finish(last.cursor)
+        guard isFull, hasAge else { return isFull ? .send(.topology) : finish(last.cursor) }
+        // Only the node knows the time that an age stands for, so it must end the page itself.
+        let kept = documents.reduce(0) { $0 + max(1, $1.lines.count(where: \.isMatch)) }
+        guard kept < query.limit ?? 0 else { return finish(last.cursor) }
+        (query.limit, documents, room, isFull) = (kept, [], MCPResult.maxBytes, false)
+        return start()
     }
 
     /// Adds a hit if it fits. Of the first hit, at least one matching line is always added.
@@ -135,12 +137,30 @@ struct MCPGrep: MCPToolRun {
             Document(
                 key: MCPKeyText.encoded(key.bytes), version: hit.version,
                 count: hit.totals.matchingLines, encodings: hit.totals.encodings, lines: lines))
-        position = GrepPosition(key: key, line: isFull ? lastMatch : 0)
+        position = hits.position(at: index, in: query.order)
+        position?.line = isFull ? lastMatch : 0
     }
 
     private func finish(_ cursor: String?) -> MCPToolStep {
-        let coverage = MCPCoverage(summary, hasMore: cursor != nil, cursor: cursor)
-        var lines = documents.isEmpty ? ["No matches."] : documents.flatMap(text)
+        var (groups, room) = ([(value: String, count: Int)](), MCPResult.maxBytes)
+        for group in summary.counts where room > 0 {
+            let value = MCPExcerpt(group.value).text
+            groups.append((value, group.count))
+            room -= value.utf8.count + MCPResult.itemOverhead
+        }
+        let isCut = !groups.isEmpty && (summary.limitReached || groups.count < summary.counts.count)
+        let coverage = MCPCoverage(summary, hasMore: cursor != nil || isCut, cursor: cursor)
+        var lines = documents.flatMap(text)
+        if isCut { lines.append("Groups are left out: raise limit, or narrow the search.") }
+        if summary.reasons.contains(.groups) {
+            lines.append("Too many or too long values: counts are lower bounds.")
+        }
+        for (value, count) in groups {
+            lines.append(
+                "\(count) " + (query.grouping == .total ? "in total" : JSONWriter.quoted(value)))
+        }
+        if summary.ungrouped > 0 { lines.append("\(summary.ungrouped) without a value") }
+        if lines.isEmpty { lines = ["No matches."] }
         if summary.unreadableValues > 0 {
             let warning =
                 "Values that could not be decoded, and may hide a match:"
@@ -151,12 +171,18 @@ struct MCPGrep: MCPToolRun {
             MCPResult(coverage, lines: lines) { json in
                 json.member("unreadable_values", summary.unreadableValues)
                 json.objects("documents", of: documents, write)
+                json.member("ungrouped", summary.ungrouped)
+                json.objects("counts", of: groups) { json, group in
+                    json.member("value", group.value)
+                    json.member("count", group.count)
+                }
             })
     }
 
     /// Returns the lines of a document in the form of ripgrep with headings.
     private func text(of document: Document) -> [String] {
-        let note = document.encodings.isEmpty ? "" : " [\(document.encodings)]"
+        var note = document.encodings.isEmpty ? "" : " [\(document.encodings)]"
+        if includesTimes { note += " written " + document.version.clock.wall.rfc3339 }
         return switch query.output {
         case .lines:
             ["", "\(document.key) (version \(document.version))\(note)"]
@@ -169,6 +195,7 @@ struct MCPGrep: MCPToolRun {
     private func write(_ json: inout JSONWriter, _ document: Document) {
         json.member("key", document.key)
         json.member("version", document.version.description)
+        if includesTimes { json.member("time", document.version.clock.wall.rfc3339) }
         if !document.encodings.isEmpty { json.member("encodings", document.encodings.names) }
         if query.output == .lineCounts { json.member("count", document.count) }
         guard query.output == .lines else { return }

@@ -31,7 +31,7 @@ struct MCPList: MCPToolRun {
 
     init(_ arguments: MCPArguments) throws(Failure) {
         listing = try KeyListing(
-            prefix: arguments.keyBytes("prefix"), delimiter: arguments.keyBytes("delimiter"),
+            prefix: arguments.keyBytes("prefix"), delimiters: [arguments.keyBytes("delimiter")],
             limit: arguments.integer("limit") ?? 200, cursor: arguments.cursor,
             maxBytes: MCPResult.maxBytes, entryOverhead: MCPResult.itemOverhead)
     }

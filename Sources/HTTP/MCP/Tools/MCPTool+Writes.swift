@@ -49,7 +49,7 @@ extension MCPTool {
             MCPParameter("version", "Delete the key only if it still has this version."),
             MCPParameter(
                 "prefix", "Delete the keys that begin with this text. End a folder with /."),
-        ], output: .covered(["deleted": .integer]),
+        ] + MCPParameter.filters + MCPParameter.ages, output: .covered(["deleted": .integer]),
         makeRun: { arguments throws(Failure) in
             guard (arguments.text("key") == nil) != (arguments.text("prefix") == nil) else {
                 throw .badArgument("exactly one of key and prefix is required")

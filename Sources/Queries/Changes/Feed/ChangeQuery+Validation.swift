@@ -20,26 +20,29 @@ extension ChangeQuery {
         if let option = meaninglessOption(of: grep) {
             throw Failure(.badRequest, "a followed grep cannot have \(option)")
         }
-        if let problem = grep.targetProblem { throw Failure(.badRequest, problem) }
+        try grep.checkLimits()
         do throws(PatternError) {
             _ = try LineMatcher(grep)
         } catch {
             throw Failure(.badPattern, error.description)
         }
-        if let age = grep.filter.newerThan.take() { grep.filter.notBefore = now + (.zero - age) }
+        grep.filter.resolveAges(at: now)
         (grep.consistency, grep.partitions) = (.one, nil)
         query.grep = grep
         return query
     }
 
     private func meaninglessOption(of grep: GrepQuery) -> String? {
-        let options = [
+        let options: [(Bool, String)] = [
             (grep.limit != nil, "a limit; stop reading instead"),
             (grep.cursor != nil, "the cursor of a page; start from the cursor of a feed instead"),
             (grep.maxBytes != nil, "a limit on scanned bytes"),
             (grep.maxReplyBytes != nil, "a limit on the size of a page"),
             (!grep.atLeast.isEmpty, "minimum versions; it reads existing documents at QUORUM"),
             (grep.target == .unreadableValues, "unreadable values as its target"),
+            (grep.order != .key, "a sort order"),
+            (grep.grouping != nil, "a total or counts by group"),
+            (grep.filter.olderThan != nil, "a minimum age, which no new write has"),
             (includesValues, "values"),
             (includesExpiries, "expiries"),
         ]

@@ -43,8 +43,7 @@ package struct FeedSearch {
         if let stream { return .grepNext(stream: stream) }
         var page = query
         page.cursor = lastKey.map {
-            GrepCursor(GrepPosition(key: $0), notBefore: query.filter.notBefore)
-                .encoded(for: query, cluster: cluster)
+            GrepCursor.text(at: GrepPosition(key: $0), of: query, cluster: cluster)
         }
         hasNewHits = false
         return .grep(page)

@@ -35,9 +35,7 @@ struct FileGrep {
         self.console = console
         var query = request.query
         query.filter.globs = []
-        query.filter.notBefore = query.filter.newerThan.map {
-            WallTime(milliseconds: SystemClock.wall().milliseconds - $0.wholeMilliseconds)
-        }
+        query.filter.resolveAges(at: SystemClock.wall())
         selector = DocumentSelector(query)
         discoveredFileMatcher = try LineMatcher(query)
         // A file given on the command line is searched even if it is binary, as in ripgrep.
@@ -114,6 +112,7 @@ struct FileGrep {
         let decodes = hasForms && text.count <= Self.maxDecodedBytes
         if hasForms, !decodes { encodings.insert(.oversized) }
         if encodings.isUnreadable, request.query.output == .keysWithoutMatch { return }
+        if encodings.isUnreadable, !request.query.filter.excluded.isEmpty { return }
         if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold {
             searchStreaming(entry, text, encodings)
         } else if var hit = decodes ? searchDecoding(entry, text) : search(entry, text) {

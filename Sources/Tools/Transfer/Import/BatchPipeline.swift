@@ -2,6 +2,7 @@ import GrepvineDistCore
 
 /// The batches of an import that are in flight. Their number and size are bounded, their results
 /// are taken in the order of the input, and two batches that name the same key never overlap.
+/// An ordered batch waits for all earlier ones, because a retry gives their lines new versions.
 struct BatchPipeline {
     typealias Send = @Sendable (ImportBatch) async throws(Failure) -> IngestResult
 
@@ -44,7 +45,7 @@ struct BatchPipeline {
         let fits = UploadWindow(maxCount: window).admits(
             size: endOffset - offset, inFlight: pending.count,
             bytes: offset - oldest.bytes.lowerBound)
-        return !fits || line - oldest.lines.lowerBound >= Self.maxLines
+        return batch.isOrdered || !fits || line - oldest.lines.lowerBound >= Self.maxLines
             || pending.contains { !$0.keyHashes.isDisjoint(with: batch.keyHashes) }
     }
 

@@ -17,7 +17,7 @@ final class BatchSender: @unchecked Sendable {
     private let retries: RetryPolicy
     private let nodes: [Address]
     private let lock = Lock()
-    private var turn = 0
+    private var turn = Int.random(in: 0..<1024)
     private var currentWindow = 1
     private var avoidedUntil: [Address: Instant] = [:]
     private var currentTotals = IngestResult()
@@ -46,14 +46,16 @@ final class BatchSender: @unchecked Sendable {
         var result = batch.rejections
         for step in batch.steps {
             switch step {
-            case .ingest(let documents): result.add(try await ingest(documents))
+            case .ingest(let documents): result.add(try await ingest(documents, batch.isOrdered))
             case .restore(let record, let line): result.add(try await restore(record, line: line))
             }
         }
         return result
     }
 
-    private func ingest(_ documents: DocumentBuffer) async throws(Failure) -> IngestResult {
+    private func ingest(_ documents: DocumentBuffer, _ isOrdered: Bool) async throws(Failure)
+        -> IngestResult
+    {
         var batch = template
         batch.documents = documents
         let firstTimeout = client.configuration.timeout
@@ -62,7 +64,7 @@ final class BatchSender: @unchecked Sendable {
         var (stored, attempted) = (0, 0)
         defer { addToTotals(stored: stored, of: attempted) }
         return try await retries.run { () throws(Failure) in
-            let (node, start) = (nextNode(), SystemClock.instant())
+            let (node, start) = (nextNode(isOrdered), SystemClock.instant())
             defer { adjustWindow(latency: SystemClock.instant() - start) }
             var hasCounts = false
             do throws(Failure) {
@@ -92,11 +94,12 @@ final class BatchSender: @unchecked Sendable {
     }
 
     /// Returns the next node that has not failed recently, or nil to let the client choose.
-    private func nextNode() -> Address? {
+    /// Ordered batches stay with one node, so that one clock assigns their versions.
+    private func nextNode(_ isOrdered: Bool) -> Address? {
         let now = SystemClock.instant()
         return lock.withLock {
             let usable = nodes.filter { avoidedUntil[$0] ?? now <= now }
-            turn += 1
+            if !isOrdered { turn += 1 }
             return usable.isEmpty ? nil : usable[turn % usable.count]
         }
     }

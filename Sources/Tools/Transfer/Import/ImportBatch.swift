@@ -16,13 +16,16 @@ struct ImportBatch: Sendable {
     private(set) var rejections: IngestResult
     /// The hashes of the keys that the lines name. Generated keys are unique and are left out.
     private(set) var keyHashes: Set<Int> = []
+    /// Whether a line gets a generated key. The versions of such lines must ascend like the keys.
+    private(set) var isOrdered = false
 
     init(_ batch: DocumentSplitter.Batch, _ options: ImportOptions) {
         let limit = ByteSizeFormat.text(options.maxLineSize)
         rejections = IngestResult(
             rejected: batch.rejections.rejected,
             errors: batch.rejections.errors.map {
-                IngestError(
+                guard $0.code == IngestError.tooLarge else { return $0 }
+                return IngestError(
                     line: $0.line, code: $0.code,
                     reason: "the line exceeds the limit of \(limit) (--max-line-size)")
             })
@@ -33,7 +36,8 @@ struct ImportBatch: Sendable {
         var unsent = 0
         for (index, entry) in documents.entries.enumerated() {
             let line = documents.bytes[entry.range]
-            let isRecord = line.withUnsafeBytes(ExportRecord.isRecord)
+            let isRecord = !options.isText && line.withUnsafeBytes(ExportRecord.isRecord)
+            if !isRecord, options.keyField == nil { isOrdered = true }
             // The node reports the errors of the lines that are sent to it.
             let record = isRecord ? try? ExportRecord(parsing: Array(line)) : nil
             if let record {

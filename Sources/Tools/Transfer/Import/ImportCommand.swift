@@ -1,18 +1,20 @@
 import GrepvineClient
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineTransport
 
 extension Command {
     package static let importDocuments = Command(
         "import", arguments: "[FILE]", arity: 0...1,
-        summary: "Store the lines of an NDJSON file, or copy a Redis or Valkey server.",
+        summary: "Store the lines of a JSON or text file, or copy a Redis or Valkey server.",
         details: [
             "Each line is a JSON object, or a record that `grepvine export` wrote. FILE may be"
-                + " compressed with gzip, and - is standard input.",
-            "The import of an uncompressed file is a job. The same command resumes it after an"
-                + " interruption, and shares the work if it runs several times at once, also on"
-                + " other hosts. After the job has ended, the command imports the whole file again"
-                + " under the same keys. Other inputs cannot be resumed.",
+                + " a JSON array instead, or any text with --format lines. It may be"
+                + " compressed with gzip or zstd, and - is standard input.",
+            "The import of an uncompressed file of lines is a job. The same command resumes it"
+                + " after an interruption, and with --key shares the work if it runs several times"
+                + " at once, also on other hosts. After the job has ended, the command imports the"
+                + " whole file again under the same keys. Other inputs cannot be resumed.",
             "Exit code 3 means that lines were rejected, which are listed on standard error,"
                 + " that the import was interrupted or cancelled, or that keys were evicted.",
             "With --from instead of FILE, the command copies the keys of a running Redis or Valkey"
@@ -44,6 +46,9 @@ private struct Importer {
     init(_ invocation: Invocation) throws(CommandError) {
         self.invocation = invocation
         options = ImportOptions(invocation.values)
+        if options.isText, options.keyField != nil {
+            throw CommandError("--key cannot be used with --format lines")
+        }
         input = try ImportInput(invocation.arguments[0])
     }
 
@@ -56,7 +61,8 @@ private struct Importer {
         interruption.install(on: invocation.console)
         let retries = RetryPolicy(
             limit: invocation.values.duration("retry-for"), isStopped: interruption.test)
-        let stem = file.map { Array($0.digest.prefix(Self.stemLength)) } ?? Self.newStem()
+        let identity = makeIdentity(of: file)
+        let stem = Array(identity.prefix(Self.stemLength))
         let sender = BatchSender(
             client: client, nodes: nodes.map(\.address), template: options.emptyBatch(stem: stem),
             retries: retries)
@@ -67,10 +73,16 @@ private struct Importer {
         let evictions = await EvictionCheck(client, invocation.console)
         let jobs = JobCalls(client: client, retries: retries)
         do {
-            guard let file, try input.read(0..<min(2, size)) != ImportInput.gzipMagic else {
+            let head = try input.read(0..<min(64 << 10, size))
+            var probe = DocumentSplitter(maxDocumentSize: head.count, isText: options.isText)
+            probe.append(head)
+            probe.finish()
+            guard let file, !StreamReader.isCompressed(head), !probe.hasArray else {
                 return try await stream(run, retries, evictions)
             }
-            return try await share(file, run, jobs, evictions)
+            let isExport = !options.isText && head.withUnsafeBytes(ExportRecord.isRecord)
+            let inOrder = options.keyField == nil && !isExport
+            return try await share(file, identity, inOrder: inOrder, run, jobs, evictions)
         } catch {
             let totals = sender.totals
             let more = ", and up to \(BenchReport.grouped(totals.unconfirmed)) more may be stored"
@@ -97,11 +109,13 @@ private struct Importer {
         }
     }
 
-    /// Returns the current time and random bytes, so that the keys of later streams sort later.
-    private static func newStem() -> [UInt8] {
-        let time = SystemClock.wall().milliseconds
-        return (0..<6).reversed().map { UInt8(truncatingIfNeeded: time >> Int64($0 * 8)) }
-            + (6..<stemLength).map { _ in UInt8.random(in: 0...255) }
+    /// Returns the bytes from which keys and the job's ID derive. For a stream or a text file they
+    /// begin with a time, so that the keys of later inputs sort later.
+    private func makeIdentity(of file: ImportFile?) -> [UInt8] {
+        if let file, !options.isText { return file.digest }
+        let time = file == nil ? SystemClock.wall().milliseconds : input.modificationTime
+        let rest: [UInt8] = file?.digest ?? (0..<6).map { _ in UInt8.random(in: 0...255) }
+        return (0..<6).reversed().map { UInt8(truncatingIfNeeded: time >> Int64($0 * 8)) } + rest
     }
 
     private func stream(_ run: ImportRun, _ retries: RetryPolicy, _ evictions: EvictionCheck)
@@ -131,11 +145,12 @@ private struct Importer {
     }
 
     private func share(
-        _ file: ImportFile, _ run: ImportRun, _ jobs: JobCalls, _ evictions: EvictionCheck
+        _ file: ImportFile, _ identity: [UInt8], inOrder: Bool, _ run: ImportRun, _ jobs: JobCalls,
+        _ evictions: EvictionCheck
     ) async throws -> ExitCode {
         let work = ImportJob(
             name: String(input.name.unicodeScalars.suffix(60)), size: file.size,
-            fingerprint: options.fingerprint(content: file.digest),
+            fingerprint: options.fingerprint(content: identity),
             partSize: invocation.values.byteCount("part-size"))
         let job = try await jobs.open(
             work, restarts: invocation.values.toggle("restart"), report: run.report)
@@ -150,7 +165,7 @@ private struct Importer {
                         + " documents stored; run the same command again to resume")
         }
         do {
-            try await worker.work()
+            try await worker.work(inOrder: inOrder)
         } catch {
             noteStop()
             throw error

@@ -8,8 +8,6 @@ protocol ImportSource {
 
 /// The open file, pipe or standard input of an import.
 final class ImportInput {
-    static let gzipMagic: [UInt8] = [0x1f, 0x8b]
-
     let name: String
     /// The number of bytes that `readAvailable` has returned.
     private(set) var bytesRead = 0
@@ -33,6 +31,13 @@ final class ImportInput {
         guard !isStandardInput, fstat(descriptor, &info) == 0, info.st_mode & S_IFMT == S_IFREG
         else { return nil }
         return Int(info.st_size)
+    }
+
+    /// The time of the last change, in milliseconds since the Unix epoch.
+    var modificationTime: Int64 {
+        var info = stat()
+        fstat(descriptor, &info)
+        return Int64(info.st_mtim.tv_sec) &* 1000 &+ Int64(info.st_mtim.tv_nsec / 1_000_000)
     }
 
     var changedError: CommandError {

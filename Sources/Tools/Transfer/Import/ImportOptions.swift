@@ -7,6 +7,7 @@ struct ImportOptions: Sendable {
     let prefix: [UInt8]
     /// The name of the member that holds each document's key; nil if keys are generated.
     let keyField: [UInt8]?
+    let isText: Bool
     let timeToLive: Duration?
     let consistency: Consistency?
     let maxLineSize: Int
@@ -14,6 +15,7 @@ struct ImportOptions: Sendable {
     init(_ values: ResolvedSettings) {
         prefix = values.rawValue("prefix")?.bytes ?? []
         keyField = values.rawValue("key")?.bytes
+        isText = values.text("format") == "lines"
         timeToLive = values.optionalDuration("ttl")
         consistency = values.consistency("consistency")
         maxLineSize = values.byteCount("max-line-size")
@@ -41,6 +43,6 @@ struct ImportOptions: Sendable {
             keys: keyField.map { .field($0) }
                 ?? .generated(stem: Array("\(stem.hexadecimal)-".utf8)),
             expiration: timeToLive.map { .after($0) } ?? .keep, consistency: consistency,
-            acceptsRecords: true)
+            acceptsRecords: !isText, isText: isText)
     }
 }

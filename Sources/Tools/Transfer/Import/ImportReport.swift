@@ -14,6 +14,7 @@ final class ImportReport {
     private let start = CurrentProcess.monotonicNanoseconds
     private var progress: TransferProgress
     private var namedLines = 0
+    private var hasHinted = false
     /// The rejections since `takeErrors` was last called, one entry for each code.
     private var errors: [JobError] = []
 
@@ -35,18 +36,25 @@ final class ImportReport {
     }
 
     /// Counts the result of a batch and prints its rejected lines.
-    func add(_ result: IngestResult) {
+    ///
+    /// - Parameter hints: Whether one hint replaces those lines while none has been a JSON object.
+    func add(_ result: IngestResult, hints: Bool) {
         own.applied.add(reported: result.stored)
         own.rejected.add(reported: result.rejected)
+        let isWrongFormat = hints && own.applied == 0 && result.isWrongFormat
+        let hint = isWrongFormat ? "; " + IngestResult.formatHint("--format lines") : ""
         for error in result.errors {
             let index = errors.firstIndex { $0.code == error.code }
             let count = (index.map { errors.remove(at: $0).count } ?? 0) + 1
             errors.append(
                 JobError(
                     code: error.code, message: "line \(error.line): \(error.reason)", count: count))
-            printRejection("\(name):\(error.line): \(error.code): \(error.reason)")
+            if isWrongFormat, hasHinted { continue }
+            if isWrongFormat { hasHinted = true }
+            printRejection("\(name):\(error.line): \(error.code): \(error.reason)\(hint)")
         }
-        guard result.rejected > result.errors.count, let last = result.errors.last else { return }
+        guard !isWrongFormat, result.rejected > result.errors.count, let last = result.errors.last
+        else { return }
         let count = result.rejected - result.errors.count
         printRejection("\(name): \(count) more rejected in the batch with line \(last.line)")
     }

@@ -38,7 +38,7 @@ final class ImportRun {
         position = start
         var splitter = DocumentSplitter(
             maxDocumentSize: options.maxLineSize, offset: UInt64(start.offset), line: line,
-            acceptsArrays: false)
+            acceptsArrays: source is StreamReader, isText: options.isText)
         var pipeline = BatchPipeline(window: sender.window, offset: start.offset, line: line) {
             [sender] batch throws(Failure) in try await sender.send(batch)
         }
@@ -86,6 +86,6 @@ final class ImportRun {
         position.counts.applied.add(reported: done.result.stored)
         position.counts.rejected.add(reported: done.result.rejected)
         position.counts.lines += done.lines.count
-        report.add(done.result)
+        report.add(done.result, hints: !options.isText)
     }
 }

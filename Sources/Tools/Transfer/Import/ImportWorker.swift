@@ -26,14 +26,23 @@ final class ImportWorker {
     }
 
     /// Works until the job has ended or the process is interrupted.
-    func work() async throws {
+    ///
+    /// - Parameter inOrder: Whether a part may start only after all earlier ones are done.
+    func work(inOrder: Bool) async throws {
         try await releasePartsOfDeadProcesses()
         var hasWaited = false
         while !job.isFinished, !jobs.retries.isStopped() {
             run.report.showProgress(documents: job.counts.applied, bytes: job.position)
             if let lease = try await send(.claim(job.id, worker: name)) {
-                try await work(under: lease)
-            } else if !job.isFinished {
+                let isNext = job.parts.prefix(lease.part).allSatisfy { $0.state == .done }
+                guard inOrder, !isNext, lease.part < job.parts.count else {
+                    try await work(under: lease)
+                    continue
+                }
+                let progress = JobProgress(counts: job.parts[lease.part].counts)
+                try await send(.report(lease, progress, .release))
+            }
+            if !job.isFinished {
                 if !hasWaited { run.report.note("waiting for the parts that other importers hold") }
                 hasWaited = true
                 try await Task.sleep(for: Self.pollInterval)

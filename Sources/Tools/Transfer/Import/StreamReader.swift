@@ -1,17 +1,19 @@
-import GrepvineTransport
+import GrepvineCompression
 
-/// A reader of an input from start to end, which inflates it if it begins like a gzip file.
+/// A reader of an input from start to end, which decodes it if it begins like gzip or zstd data.
 struct StreamReader: ImportSource {
-    private enum Format {
-        case undecided, plain
-        case gzip(GzipDecoder)
-    }
+    private static let codings: [[UInt8]: StreamDecoder.Coding] = [
+        [0x1f, 0x8b]: .gzip, [0x28, 0xb5]: .zstd,
+    ]
 
     private let input: ImportInput
-    private var format = Format.undecided
+    private var isDecided = false
+    private var decoder: StreamDecoder?
     private var buffered: ArraySlice<UInt8> = []
 
     init(_ input: ImportInput) { self.input = input }
+
+    static func isCompressed(_ head: [UInt8]) -> Bool { codings[Array(head.prefix(2))] != nil }
 
     mutating func read() throws(CommandError) -> ArraySlice<UInt8>? {
         while true {
@@ -24,21 +26,20 @@ struct StreamReader: ImportSource {
 
     /// Returns at least one byte, or nil if more input is needed.
     private mutating func takeBuffered() throws(CommandError) -> ArraySlice<UInt8>? {
-        if case .undecided = format {
-            guard buffered.count >= ImportInput.gzipMagic.count else { return nil }
-            format = buffered.starts(with: ImportInput.gzipMagic) ? .gzip(GzipDecoder()) : .plain
+        if !isDecided {
+            guard buffered.count >= 2 else { return nil }
+            decoder = Self.codings[Array(buffered.prefix(2))].map { StreamDecoder($0) }
+            isDecided = true
         }
-        guard case .gzip(let decoder) = format else {
+        guard let decoder else {
             defer { buffered = [] }
             return buffered.isEmpty ? nil : buffered
         }
         while true {
             let step = buffered.withUnsafeBytes { bytes in
-                (try? decoder.decode(bytes)).map {
-                    (consumed: $0.consumed, output: Array($0.output))
-                }
+                decoder.decode(bytes).map { (consumed: $0.consumed, output: Array($0.output)) }
             }
-            guard let step else { throw CommandError("\(input.name): the gzip data is corrupt") }
+            guard let step else { throw CommandError("\(input.name): cannot be decompressed") }
             buffered = buffered.dropFirst(step.consumed)
             if !step.output.isEmpty { return step.output[...] }
             if step.consumed == 0 { return nil }
@@ -46,11 +47,10 @@ struct StreamReader: ImportSource {
     }
 
     private mutating func finish() throws(CommandError) -> ArraySlice<UInt8>? {
-        if case .gzip(let decoder) = format, (try? decoder.finish()) == nil {
-            throw CommandError("\(input.name): the gzip data is truncated")
+        if let decoder, !decoder.isComplete {
+            throw CommandError("\(input.name): the \(decoder.coding.rawValue) data is truncated")
         }
-        guard case .undecided = format, !buffered.isEmpty else { return nil }
-        format = .plain
+        isDecided = true
         return try takeBuffered()
     }
 }

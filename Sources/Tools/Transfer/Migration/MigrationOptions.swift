@@ -4,7 +4,9 @@ import GrepvineTransport
 /// The settings of `import --from`: how to reach the source, and which keys to copy.
 struct MigrationOptions: Sendable {
     /// The flags of `import` that apply only to a file.
-    private static let fileFlags = ["key", "ttl", "restart", "max-line-size", "part-size"]
+    private static let fileFlags = [
+        "format", "key", "ttl", "restart", "max-line-size", "part-size",
+    ]
 
     let address: Address
     let tls: TLSContext?

@@ -2,9 +2,7 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
-        // The last three fields are omitted if they have their default values.
-        let isExtended = query.consistency != .one || query.partitions != nil
-        writeArray(count: isExtended ? 20 : query.database == nil ? 17 : 18)
+        writeArray(count: GrepQuery.fieldCount)
         write(query.pattern)
         write(UInt64(query.options.bits | query.target.rawValue << 6))
         write(UInt64(query.output.rawValue))
@@ -19,11 +17,28 @@ extension MsgpackWriter {
         write(optional: query.maxBytes)
         write(optional: query.maxReplyBytes)
         write(query.atLeast)
-        if isExtended || query.database != nil { write(optional: query.database) }
-        guard isExtended else { return }
+        write(optional: query.database)
         write(query.consistency == .quorum)
+        write(UInt64(query.order.rawValue))
+        write(grouping: query.grouping)
         guard let partitions = query.partitions else { return writeNil() }
         write(binary: PackedUInt16.encode(partitions.elements.map(\.number)))
+    }
+
+    /// Writes nil, or an array of the kind and its argument.
+    private mutating func write(grouping: GrepGrouping?) {
+        guard let grouping else { return writeNil() }
+        let (kind, argument): (Int, String) =
+            switch grouping {
+            case .total: (0, "")
+            case .jsonPath(let path): (1, path)
+            case .match: (2, "")
+            case .prefix: (3, "")
+            case .interval(let length): (4, String(length.wholeMilliseconds))
+            }
+        writeArray(count: 2)
+        write(count: kind)
+        write(argument)
     }
 
     /// Writes the versions that the client has already seen as a flat array: key, version, key,
@@ -37,17 +52,21 @@ extension MsgpackWriter {
     }
 
     private mutating func write(_ filter: DocumentFilter) {
-        writeArray(count: filter.globs.count)
-        for glob in filter.globs { write(glob) }
-        if let type = filter.contentType { write(UInt64(type.rawValue)) } else { writeNil() }
-        if let age = filter.newerThan {
-            // An absolute time is encoded as a number, a relative age as a one-element array.
-            writeArray(count: 1)
-            write(count: Int(max(0, age.wholeMilliseconds)))
-        } else {
-            write(optional: filter.notBefore.map { Int(max(0, $0.milliseconds)) })
+        for texts in [filter.globs, filter.required, filter.excluded] {
+            writeArray(count: texts.count)
+            for text in texts { write(text) }
         }
+        if let type = filter.contentType { write(UInt64(type.rawValue)) } else { writeNil() }
+        writeBound(age: filter.newerThan, time: filter.notBefore)
+        writeBound(age: filter.olderThan, time: filter.before)
         if let path = filter.jsonPath { write(path) } else { writeNil() }
+    }
+
+    /// Writes an absolute time as a number, and a relative age as a one-element array.
+    private mutating func writeBound(age: Duration?, time: WallTime?) {
+        guard let age else { return write(optional: time.map { Int(max(0, $0.milliseconds)) }) }
+        writeArray(count: 1)
+        write(count: Int(max(0, age.wholeMilliseconds)))
     }
 
     package mutating func write(_ batch: GrepBatch) {
@@ -78,7 +97,7 @@ extension MsgpackWriter {
     }
 
     package mutating func write(_ summary: GrepSummary) {
-        writeArray(count: 8)
+        writeArray(count: 10)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(summary.reasons)
         write(summary.limitReached)
@@ -93,16 +112,27 @@ extension MsgpackWriter {
         }
         if let cursor = summary.cursor { write(cursor) } else { writeNil() }
         write(count: summary.unreadableValues)
+        write(count: summary.ungrouped)
+        writeArray(count: summary.counts.count)
+        for group in summary.counts {
+            writeArray(count: 2)
+            write(binary: group.value)
+            write(count: group.count)
+        }
     }
+}
+
+extension GrepQuery {
+    fileprivate static let fieldCount = 25
 }
 
 extension MsgpackReader {
     package mutating func readGrepQuery(
         skipsUnknownFields: Bool = true
     ) throws(MsgpackError) -> GrepQuery {
-        let count = try readArrayCount(upTo: skipsUnknownFields ? 20 : Int.max)
-        guard count == 17 || count == 18 || count == 20 else {
-            throw .invalid("an array of 17, 18 or 20 elements")
+        let count = GrepQuery.fieldCount
+        guard try readArrayCount(upTo: skipsUnknownFields ? count : Int.max) == count else {
+            throw .invalid("an array of \(count) elements")
         }
         var query = GrepQuery(try readString())
         (query.options, query.target) = try readOptions()
@@ -124,12 +154,33 @@ extension MsgpackReader {
         query.maxBytes = try readOptionalCount()
         query.maxReplyBytes = try readOptionalCount()
         query.atLeast = try readSeen()
-        if count == 18 { query.database = try readCount() }
-        guard count == 20 else { return query }
         query.database = try readOptionalCount()
         query.consistency = try readBool() ? .quorum : .one
+        guard let order = GrepQuery.Order(rawValue: try readUInt8()) else {
+            throw .invalid("an order of hits")
+        }
+        (query.order, query.grouping) = (order, try readGrouping())
         if try !readNilIfPresent() { query.partitions = PartitionSet(try readPartitions()) }
         return query
+    }
+
+    private mutating func readGrouping() throws(MsgpackError) -> GrepGrouping? {
+        if try readNilIfPresent() { return nil }
+        try enterArray(2)
+        let (kind, argument) = (try readCount(), try readString())
+        switch (kind, Int64(argument)) {
+        case (0, _): return .total
+        case (1, _): return .jsonPath(argument)
+        case (2, _): return .match
+        case (3, _): return .prefix
+        case (4, let length?): return .interval(.milliseconds(length))
+        default: throw .invalid("a grouping")
+        }
+    }
+
+    private mutating func readBound() throws(MsgpackError) -> (Duration?, WallTime?) {
+        if try enterSingleElementArrayIfPresent() { return (.milliseconds(try readCount()), nil) }
+        return (nil, try readOptionalCount().map { WallTime(milliseconds: Int64($0)) })
     }
 
     mutating func readKeyPrefix() throws(MsgpackError) -> [UInt8] {
@@ -169,20 +220,16 @@ extension MsgpackReader {
     private mutating func readDocumentFilter() throws(MsgpackError) -> DocumentFilter {
         var filter = DocumentFilter()
         filter.globs = try readList { (reader) throws(MsgpackError) in try reader.readString() }
+        filter.required = try readList { (reader) throws(MsgpackError) in try reader.readString() }
+        filter.excluded = try readList { (reader) throws(MsgpackError) in try reader.readString() }
         if try !readNilIfPresent() {
             filter.contentType = ContentType(rawValue: try readUInt8())
         }
-        if try enterSingleElementArrayIfPresent() {
-            filter.newerThan = .milliseconds(try readCount())
-        } else {
-            filter.notBefore = try readOptionalCount().map { WallTime(milliseconds: Int64($0)) }
-        }
+        (filter.newerThan, filter.notBefore) = try readBound()
+        (filter.olderThan, filter.before) = try readBound()
         if try !readNilIfPresent() { filter.jsonPath = try readString() }
-        guard filter.globs.count <= DocumentFilter.maxGlobs,
-            (filter.globs + [filter.jsonPath ?? ""]).allSatisfy({
-                $0.utf8.count <= DocumentFilter.maxTextLength
-            })
-        else { throw .invalid("a document filter within the glob count and length limits") }
+        guard filter.sizeProblem == nil
+        else { throw .invalid("a document filter within the count and length limits") }
         return filter
     }
 
@@ -215,7 +262,7 @@ extension MsgpackReader {
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
-        try enterArray(8)
+        try enterArray(10)
         var summary = GrepSummary()
         summary.missing = try readPartitions()
         summary.reasons = try readReasons()
@@ -227,6 +274,11 @@ extension MsgpackReader {
         }
         if try !readNilIfPresent() { summary.cursor = try readString() }
         summary.unreadableValues = try readCount()
+        summary.ungrouped = try readCount()
+        summary.counts = try readList { (reader) throws(MsgpackError) in
+            try reader.enterArray(2)
+            return GrepCount(try reader.readBytes(), count: try reader.readCount())
+        }
         return summary
     }
 

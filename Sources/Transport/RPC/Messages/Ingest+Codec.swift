@@ -3,7 +3,7 @@ import GrepvineDistCore
 /// The wire encoding of batches of documents and of their results.
 extension MsgpackWriter {
     mutating func write(_ batch: IngestBatch) {
-        writeArray(count: 8)
+        writeArray(count: 9)
         write(binary: batch.prefix)
         switch batch.keys {
         case .field(let name):
@@ -16,6 +16,7 @@ extension MsgpackWriter {
         write(batch.expiration)
         write(batch.consistency)
         write(batch.acceptsRecords)
+        write(batch.isText)
         write(binary: batch.documents.bytes[..<batch.documents.size])
         var table = ByteWriter(capacity: 20 * batch.documents.count)
         for entry in batch.documents.entries {
@@ -45,14 +46,14 @@ extension MsgpackWriter {
 
 extension MsgpackReader {
     mutating func readIngestBatch() throws(MsgpackError) -> IngestBatch {
-        try enterArray(8)
+        try enterArray(9)
         let prefix = try readBytes()
         let keys: IngestBatch.Keys =
             try readBool() ? .generated(stem: try readBytes()) : .field(try readBytes())
         return IngestBatch(
             prefix: prefix, keys: keys, expiration: try readExpiration(),
             consistency: try readConsistency(), acceptsRecords: try readBool(),
-            documents: try readDocuments())
+            isText: try readBool(), documents: try readDocuments())
     }
 
     private mutating func readDocuments() throws(MsgpackError) -> DocumentBuffer {

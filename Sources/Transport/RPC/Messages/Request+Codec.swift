@@ -39,11 +39,11 @@ extension Request {
         /// The length of the request's msgpack array, including the opcode.
         var elementCount: Int {
             switch self {
-            case .get, .delete, .expire: 4
+            case .get, .delete, .expire, .statistics: 4
             case .set: 7
             case .trackedGet: 3
             case .invalidations: 2
-            case .changes, .changesNext, .changesCancel, .statistics: 2
+            case .changes, .changesNext, .changesCancel: 2
             case .ingest, .prefixRule: 2
             case .atomic: 3
             case .job: 2
@@ -102,6 +102,8 @@ extension Request {
         case .statistics(let query):
             writer.begin(.statistics)
             writer.write(binary: query.prefix)
+            writer.write(count: query.limit)
+            writer.write(query.includesSizes)
         case .prefixRule(let key):
             writer.begin(.prefixRule)
             writer.write(key)
@@ -188,7 +190,10 @@ extension Request {
         case .changes: self = .changes(try reader.readChangeQuery())
         case .changesNext: self = .changesNext(stream: try reader.readUInt())
         case .changesCancel: self = .changesCancel(stream: try reader.readUInt())
-        case .statistics: self = .statistics(StatisticsQuery(prefix: try reader.readKeyPrefix()))
+        case .statistics:
+            let (prefix, limit) = (try reader.readKeyPrefix(), try reader.readCount())
+            self = .statistics(
+                StatisticsQuery(prefix: prefix, limit: limit, includesSizes: try reader.readBool()))
         case .topology: self = .topology
         case .members: self = .members
         case .prefixRule: self = .prefixRule(try reader.readKey())

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 extension MsgpackWriter {
     package mutating func write(_ statistics: PrefixStatistics) {
-        writeArray(count: 3)
+        writeArray(count: 4)
         writeArray(count: statistics.types.count)
         for (type, totals) in statistics.types.sorted(by: { $0.key.rawValue < $1.key.rawValue }) {
             writeArray(count: 4)
@@ -13,12 +13,13 @@ extension MsgpackWriter {
         }
         write(count: statistics.missingPartitions)
         write(statistics.reasons)
+        write(binary: statistics.ranking.encoded)
     }
 }
 
 extension MsgpackReader {
     package mutating func readPrefixStatistics() throws(MsgpackError) -> PrefixStatistics {
-        try enterArray(3)
+        try enterArray(4)
         var statistics = PrefixStatistics()
         var previous = -1
         for _ in 0..<(try readArrayCount()) {
@@ -31,6 +32,9 @@ extension MsgpackReader {
         }
         statistics.missingPartitions = try readPartitionCount()
         statistics.reasons = try readReasons()
+        var reader = ByteReader(try readBytes())
+        guard let ranking = KeyRanking(reading: &reader) else { throw .invalid("a key ranking") }
+        statistics.ranking = ranking
         return statistics
     }
 }

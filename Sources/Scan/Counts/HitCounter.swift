@@ -1,0 +1,142 @@
+import GrepvineDataTypes
+package import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+/// Counts the hits of a search in the groups of a `GrepGrouping` (design decision 0136).
+struct HitCounter {
+    var table: CountTable
+    private var block: [UInt8] = []
+    /// Whether the groups are JSON values, for which the counter reads the documents.
+    let readsValues: Bool
+    /// Whether the groups are matches, for which the counter reads the lines of the hits.
+    let readsLines: Bool
+    private var extractor: JSONExtractor?
+    /// The length of the query's prefix, if the groups are prefixes.
+    private var prefixLength: Int?
+    /// The milliseconds of an interval, if the groups are intervals.
+    private var interval: Int64?
+    private let countsMatches: Bool
+    private let decodesValues: Bool
+
+    init(_ query: GrepQuery, seed: UInt64) throws(PatternError) {
+        table = CountTable(seed: seed)
+        switch query.grouping {
+        case .jsonPath(let path): extractor = try JSONExtractor(path)
+        case .prefix: prefixLength = query.keyPrefix.count
+        case .interval(let length): interval = max(1, length.wholeMilliseconds)
+        case .total, .match, nil: break
+        }
+        (readsValues, readsLines) = (extractor != nil, query.grouping == .match)
+        (countsMatches, decodesValues) = (query.output == .matchCounts, query.target == .values)
+    }
+
+    /// Counts a matching document. `value` is needed only if `readsValues`, and not for a
+    /// collection, whose elements are counted as they are selected.
+    @inline(__always)
+    mutating func add(_ record: RecordView, value: UnsafeRawBufferPointer?, count: Int) {
+        if readsValues {
+            if let value, !addValues(in: value) { table[.ungrouped] += 1 }
+        } else if let interval {
+            let start = record.clock.wall.milliseconds / interval * interval
+            withUnsafeBytes(of: start.bigEndian) { table.add($0, count) }
+        } else {
+            let key = record.key
+            let end = prefixLength.map { start in
+                key[start...].firstIndex { $0 == UInt8(ascii: ":") || $0 == UInt8(ascii: "/") }
+                    .map { $0 + 1 } ?? start
+            }
+            table.add(UnsafeRawBufferPointer(rebasing: key[..<(end ?? 0)]), count)
+        }
+    }
+
+    /// Counts the last of `hits`, which is that of `record`, and removes it.
+    mutating func takeLast(
+        of hits: inout HitList, _ record: RecordView, value: UnsafeRawBufferPointer?
+    ) {
+        if hits.truncateLast(to: HitList.maxHitBytes) { table[.dropped] += 1 }
+        let totals = hits.entries[hits.count - 1].totals
+        if decodesValues, totals.encodings.isUnreadable { table[.unreadable] += 1 }
+        if readsLines {
+            hits.forEachLine(ofHit: hits.count - 1) { line in
+                for match in line.matches where !match.isEmpty {
+                    table.add(UnsafeRawBufferPointer(rebasing: line.text[match]), 1)
+                }
+            }
+        } else if totals.matchingLines > 0 {
+            add(record, value: value, count: countsMatches ? totals.matches : totals.matchingLines)
+        }
+        hits.removeLast()
+    }
+
+    /// Counts the JSON values in a selected element of a collection of the given type.
+    mutating func add(
+        _ element: DecodedElements.Element, of decoded: DecodedElements, _ type: ContentType
+    ) {
+        guard readsValues else { return }
+        let columns = decoded.columns(of: element)
+        // A hash has a field before its value, and a stream an ID before its fields and values.
+        let first = type == .hash ? 1 : type == .stream ? 2 : 0
+        let found = decoded.withBytes(of: element) { bytes in
+            stride(from: first, to: columns.count, by: 2).count {
+                addValues(in: UnsafeRawBufferPointer(rebasing: bytes[columns[$0]]))
+            }
+        }
+        if found == 0 { table[.ungrouped] += 1 }
+    }
+
+    /// Empties the table into a hit of `record`. Each line has a group's name, and its count as the
+    /// line number.
+    mutating func moveGroups(of record: RecordView, to hits: inout HitList) {
+        table.forEachName(isSorted: false) { name, count in
+            HitLineCodec.append(
+                number: count, offset: 0, text: name, isMatch: true, matches: PackedMatches(),
+                hasLineFeed: true, to: &block)
+        }
+        _ = block.withUnsafeBytes {
+            hits.append(
+                key: record.key, version: record.version, .init(matchingLines: 1), lines: $0)
+        }
+        block.removeAll(keepingCapacity: block.count < 4096)
+        table.removeAll()
+    }
+
+    /// Counts the values that the path selects in a document, or else in its decoded contents.
+    private mutating func addValues(in document: UnsafeRawBufferPointer) -> Bool {
+        if extract(from: document) { return true }
+        guard decodesValues, ValueForms(of: document) == .encoded else { return false }
+        return DecodedValue(document).contents.contains { $0.withUnsafeBytes { extract(from: $0) } }
+    }
+
+    private mutating func extract(from text: UnsafeRawBufferPointer) -> Bool {
+        extractor?.forEachValue(in: text) { table.add($0, 1) } ?? false
+    }
+}
+
+extension GrepQuery {
+    /// Whether each owner sends the sums of its groups. At QUORUM it sends the groups of each
+    /// document instead, because the coordinator must choose among the document's versions.
+    package var sumsAtOwners: Bool { grouping != nil && consistency == .one }
+
+    /// Asks for just the hits that the grouping needs. The limit applies to the final groups.
+    package mutating func prepareForCounting() {
+        switch grouping {
+        case nil: return
+        case .match: output = .lines
+        case .jsonPath: output = .lineCounts
+        case .total, .prefix, .interval: if output == .lines { output = .lineCounts }
+        }
+        (limit, contextBefore, contextAfter) = (nil, 0, 0)
+        if binary == .report { binary = .splitAtNUL }
+    }
+}
+
+extension HitList {
+    /// Visits the lines of a hit in place.
+    package func forEachLine(ofHit index: Int, _ body: (HitLineReader.Line) -> Void) {
+        bytes.withUnsafeBytes {
+            var reader = HitLineReader(entries[index].lines(in: $0))
+            while let line = reader.next() { body(line) }
+        }
+    }
+}

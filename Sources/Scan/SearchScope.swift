@@ -1,0 +1,57 @@
+import GrepvineDistCore
+import GrepvineSearch
+import GrepvineStorage
+
+extension GrepPosition {
+    /// Returns whether a document may have hits after this position.
+    fileprivate func mayHaveUnreturnedHits(_ record: RecordView, _ order: GrepQuery.Order) -> Bool {
+        let (candidateRank, candidateKey) = (order.rank(of: record.clock), record.key)
+        guard candidateRank == rank else { return candidateRank > rank }
+        return key.bytes.withUnsafeBytes {
+            line > 0
+                ? !candidateKey.lexicographicallyPrecedes($0)
+                : $0.lexicographicallyPrecedes(candidateKey)
+        }
+    }
+}
+
+extension SearchTask {
+    /// Returns the cursor's position, unless a write has since moved the document away from it.
+    func position(for record: RecordView) -> GrepPosition? {
+        position?.rank == query.order.rank(of: record.clock) ? position : nil
+    }
+}
+
+/// The documents that a search covers. It is a class, because a struct of this size would be copied
+/// for each record.
+final class SearchScope {
+    let selector: DocumentSelector
+    private let partitions: PartitionSet
+    private let time: WallTime
+    private let order: GrepQuery.Order
+    private let positions: [GrepPosition]
+    /// Whether every document in the partitions passes the filters and the positions.
+    private let isUnfiltered: Bool
+
+    init(_ task: SearchTask) {
+        selector = DocumentSelector(task.query)
+        (partitions, time, order) = (task.partitions, task.time, task.query.order)
+        positions = [task.position, task.after].compactMap { $0 }
+        isUnfiltered = positions.isEmpty && selector.admitsAllDocuments
+    }
+
+    /// Returns whether a record is an unexpired value in a requested partition that passes the
+    /// filters and follows the resume position.
+    @inline(__always)
+    func contains(_ record: RecordView) -> Bool {
+        guard !record.isTombstone, partitions.contains(record.partition) else { return false }
+        if let expiry = record.expiry, expiry <= time { return false }
+        return isUnfiltered ? !record.contentType.isHidden : passesFilters(record)
+    }
+
+    private func passesFilters(_ record: RecordView) -> Bool {
+        selector.admits(
+            key: record.key, contentType: record.contentType, written: record.clock.wall)
+            && positions.allSatisfy { $0.mayHaveUnreturnedHits(record, order) }
+    }
+}

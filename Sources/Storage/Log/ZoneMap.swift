@@ -1,0 +1,40 @@
+package import GrepvineDistCore
+
+/// The range of write times in each 64 KiB of a segment, which lets a search by time skip the rest
+/// (design decision 0136). A range only grows, so it may still cover records that have died.
+package struct ZoneMap: Sendable {
+    /// The values that start in one part of a segment.
+    package struct Zone: Sendable {
+        private var first = UInt32.max
+        private var last = UInt32.min
+        package private(set) var oldest = HybridTimestamp(rawValue: .max)
+        package private(set) var newest = HybridTimestamp(rawValue: .min)
+
+        package var isEmpty: Bool { first > last }
+        /// The offsets at which the values start. A record starts at the lower bound.
+        package var offsets: Range<Int> { isEmpty ? 0..<0 : Int(first)..<Int(last) + 1 }
+
+        /// A chunk has the time of its collection's root, which can be any time.
+        @inline(__always)
+        fileprivate mutating func insert(_ record: RecordView, at offset: UInt32) {
+            (first, last) = (min(first, offset), max(last, offset))
+            let isChunk = record.contentType == .chunk
+            oldest = isChunk ? HybridTimestamp(rawValue: .min) : min(oldest, record.clock)
+            newest = isChunk ? HybridTimestamp(rawValue: .max) : max(newest, record.clock)
+        }
+    }
+
+    package private(set) var zones: [Zone] = []
+    /// The union of all zones.
+    package private(set) var whole = Zone()
+
+    private static let zoneShift = 16
+
+    @inline(__always)
+    mutating func insert(_ record: RecordView, at offset: Int) {
+        guard !record.isTombstone else { return }
+        while zones.count <= offset >> Self.zoneShift { zones.append(Zone()) }
+        zones[offset >> Self.zoneShift].insert(record, at: UInt32(offset))
+        whole.insert(record, at: UInt32(offset))
+    }
+}

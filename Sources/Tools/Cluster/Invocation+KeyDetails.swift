@@ -1,0 +1,53 @@
+import GrepvineClient
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineJSON
+import GrepvineReports
+import GrepvineTransport
+
+extension Invocation {
+    /// Runs `keys --long` or `keys --json`. No request returns metadata alone, so values are read.
+    func listKeyDetails() async throws -> ExitCode {
+        for flag in ["long", "json"] { try values.refuse(["count", "null"], with: flag) }
+        var reader = try EntryReader(
+            values, maxBatchSize: 256, atQuorum: values.grepConsistency == .quorum)
+        var (found, problems) = (false, [String]())
+        let isJSON = values.toggle("json")
+        try await cluster.allowingValueSize(Record.maxValueSize).use { client in
+            while !reader.isFinished, !console.output.isClosed {
+                for (key, result) in try await reader.next(client) {
+                    found = true
+                    switch result {
+                    case .success(let entry): console.output.write(bytes: entry.row(key, isJSON))
+                    case .failure(let failure): problems.append("\(key): \(failure.message)")
+                    }
+                }
+            }
+        }
+        let outcome = reader.pages.outcome(found: found)
+        for message in problems + outcome.messages { console.printMessage("grepvine: \(message)") }
+        return problems.isEmpty ? outcome.code : .partial
+    }
+}
+
+extension Entry {
+    fileprivate func row(_ key: Key, _ isJSON: Bool) -> [UInt8] {
+        let ttl: Duration? = StoredValue(self).expiry.map { max(.zero, $0 - SystemClock.wall()) }
+        var bytes: [UInt8] = []
+        guard isJSON else {
+            let lifetime = ttl.map { "\(($0.wholeMilliseconds + 999) / 1000)s" } ?? "never"
+            for field in [contentType.recordName, "\(value.count)", lifetime] {
+                bytes += (field + String(repeating: " ", count: max(1, 10 - field.count))).utf8
+            }
+            ChangePrinter.appendEscaped(key.bytes, to: &bytes)
+            return bytes + [.lineFeed]
+        }
+        JSONWriter.appendLine(to: &bytes) { json in
+            json.member("key", orBase64: "key_bytes", key.bytes)
+            json.member("type", contentType.recordName)
+            json.member("bytes", value.count)
+            json.member("ttl_ms", ttl?.wholeMilliseconds)
+        }
+        return bytes
+    }
+}

@@ -1,0 +1,68 @@
+import GrepvineClient
+import GrepvineDistCore
+import GrepvineReports
+
+extension Command {
+    package static let top = Command(
+        "top", summary: "Show the hottest keys, and the largest keys and prefixes.",
+        details: [
+            "Request rates are estimates for the last minute. On a terminal, rates refresh every"
+                + " two seconds, and sizes at most once a minute. Exit code 3 means that the"
+                + " result is incomplete."
+        ]
+    ) { invocation in
+        try await invocation.cluster.use { try await invocation.showTop($0) }
+    }
+}
+
+extension Invocation {
+    fileprivate func showTop(_ client: Client) async throws -> ExitCode {
+        let prefix = try Key.checkedPrefix(values.rawValue("prefix")?.bytes ?? [])
+        var query = StatisticsQuery(prefix: prefix, limit: values.integer("limit"))
+        let isLive = console.output.isTerminal && !values.toggle("once") && !values.toggle("json")
+        var (walk, nextWalk) = (PrefixStatistics(), ContinuousClock.now)
+        while true {
+            let start = ContinuousClock.now
+            query.includesSizes = start >= nextWalk
+            let latest = try await client.statistics(query)
+            if query.includesSizes {
+                let pause: Duration = max(.seconds(60), start.duration(to: .now) * 50)
+                (walk, nextWalk) = (latest, start + pause)
+            }
+            let top = GrepvineTop(latest, prefix: prefix)
+            let text = top.rateTable + GrepvineTop(walk, prefix: prefix).sizeTables
+            if isLive { console.output.write("\u{1b}[H\u{1b}[2J") }
+            console.output.write(values.toggle("json") ? top.json : text)
+            let (isWritten, warning) = (console.output.flush(), walk.warning ?? latest.warning)
+            if let warning { console.printMessage("grepvine: \(warning)") }
+            guard isLive, isWritten else { return warning == nil ? .success : .partial }
+            try await Task.sleep(for: .seconds(2))
+        }
+    }
+}
+
+extension GrepvineTop {
+    fileprivate var rateTable: String {
+        let rows = hot.map { key, rate, share -> [String] in
+            [Self.name(key), Self.rounded(rate), Self.rounded(share * 100) + "%"]
+        }
+        return TextTable.text([["hottest keys", "requests/s", "share"]] + rows)
+    }
+
+    fileprivate var sizeTables: String {
+        let keys = largest.map { key, type, bytes -> [String] in
+            [Self.name(key), type.recordName, ByteSizeFormat.approximate(bytes)]
+        }
+        let groups = prefixes.map { prefix, count, bytes -> [String] in
+            [Self.name(prefix), "\(count)", ByteSizeFormat.approximate(bytes)]
+        }
+        let first = TextTable.text([["largest keys", "type", "size"]] + keys, leftAligned: 2)
+        return "\n\(first)\n" + TextTable.text([["prefixes", "keys", "size"]] + groups)
+    }
+
+    private static func name(_ key: Key) -> String {
+        key.bytes.isEmpty ? "(none)" : Job.printable(BinaryExcerpt.escaping(key.bytes[...]))
+    }
+
+    private static func rounded(_ number: Double) -> String { "\((number * 10).rounded() / 10)" }
+}

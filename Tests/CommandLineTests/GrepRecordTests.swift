@@ -1,0 +1,77 @@
+import GrepvineDistCore
+import GrepvineServer
+import Testing
+
+@testable import GrepvineTools
+@testable import grepvine
+
+@Suite("Filters, times and counts on the command line")
+struct GrepRecordTests {
+    private static func run(_ line: String) async -> ToolRun {
+        await ToolRun(line.split(separator: " ").map { String($0) })
+    }
+
+    private static let answers: [(flags: String, output: String)] = [
+        ("-l Error --not disk", "a:2\n"), ("-l --and disk --and Error", "b:1\n"),
+        ("-l -F -e Error -e ok --and a.c", "b:1\n"), ("-l -SF error --not DISK", "a:2\nb:1\n"),
+        ("-l -S Error --and error", "a:2\nb:1\n"), ("-l Error --sort modified", "b:1\na:2\n"),
+        ("-l . --sortr modified --limit 1", "a:3\n"), ("--total", "4\n"), ("--total -l", "3\n"),
+        ("--total -o r", "6\n"), ("--total --older-than 2001-01-01", "0\n"),
+        ("--total --newer-than 2001-01-01T00:00:00Z --json-path $.s", "2\n"),
+        ("--count-by $.s", "2 x\\ny\n"), ("--count-by prefix -l --limit 1", "2 a:\n"),
+        ("-l -e Error --and -e disk", "b:1\n"), ("-l -e Error --and --not -e disk", "a:2\n"),
+        ("-l --not -e Error", "a:3\n"), ("-lw --and ok --not o", "a:3\n"), ("-w --total", "4\n"),
+    ]
+
+    @Test("flags select, order, count and describe records")
+    func records() async throws {
+        let node = try SingleNodeFixture()
+        _ = await node.run("set", "b:1", #"{"s":"x\ny","m":"Error disk a.c"}"#, "--ttl", "1h")
+        _ = await node.run("set", "a:2", #"{"s":"x\ny","m":"Error abc"}"#)
+        _ = await node.run("set", "a:3", "ok\nok\n", "--type", "text")
+        for (flags, output) in Self.answers {
+            let run = await Self.run("grep \(flags) --server \(node.server.address)")
+            #expect(run.output == output, "\(flags): \(run.errors)")
+            #expect(run.code == (output == "0\n" ? .negative : .success), "\(flags)")
+        }
+        #expect(await node.run("grep", "--count-by", "$.s").errors.contains("not counted: 1 "))
+        let total = await node.run("grep", "--total", "--json")
+        #expect(total.output.hasPrefix(#"{"type":"total","count":4}"#))
+        #expect(await node.run("grep", "ok", "--timestamps").output.hasSuffix("Z a:3:ok\n"))
+        #expect(await node.run("grep", "ok", "--timestamps", "--json").output.contains(#""time""#))
+        let long = await node.run("keys", "--long", "--prefix", "a:3")
+        #expect(long.output == "text      6         never     a:3\n")
+        #expect(await node.run("keys", "--json").output.contains(#""ttl_ms":3"#))
+    }
+
+    @Test(
+        "a flag that cannot take effect is refused by name",
+        arguments: [
+            "--total --follow", "--total --files", "--total --delete", "--total --limit 1",
+            "--sort modified --follow", "--files --sort modified", "--timestamps --files",
+            "--count-by status", "--older-than 25:00", "--newer-than 2026-02-30", "--and -e",
+        ])
+    func refusals(_ flags: String) async {
+        let run = await Self.run("grep x \(flags)")
+        #expect(run.code == .failure)
+        #expect(run.errors.contains(flags.prefix { $0 != " " }), "\(run.errors)")
+    }
+
+    @Test("a local time without a date is today's, and a date without a time is midnight")
+    func localTimes() throws {
+        let day = try #require(WallTime(local: "2026-12-29", now: WallTime(milliseconds: 0)))
+        let nine = day + Duration.seconds(9 * 3600)
+        for text in ["09:00", "2026-12-29 09:00", "2026-12-29T09:00:00"] {
+            #expect(WallTime(local: text, now: day) == nine)
+        }
+    }
+
+    @Test("too many groups give one message and the exit code of an incomplete result")
+    func tooManyGroups() {
+        var summary = GrepSummary()
+        summary.reasons = [.groups]
+        let outcome = GrepOutcome(summary, hasMatches: true, query: nil)
+        #expect(outcome.code == .partial)
+        #expect(outcome.messages.count == 1)
+    }
+}
