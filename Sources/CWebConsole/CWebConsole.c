@@ -22,6 +22,9 @@ static const uint8_t cluster_js[] = {
 static const uint8_t controls_css[] = {
 #embed "ui/controls.css"
 };
+static const uint8_t counts_js[] = {
+#embed "ui/counts.js"
+};
 static const uint8_t document_js[] = {
 #embed "ui/document.js"
 };
@@ -39,6 +42,9 @@ static const uint8_t icon_svg[] = {
 };
 static const uint8_t index_html[] = {
 #embed "ui/index.html"
+};
+static const uint8_t json_js[] = {
+#embed "ui/json.js"
 };
 static const uint8_t login_js[] = {
 #embed "ui/login.js"
@@ -76,6 +82,9 @@ static const uint8_t text_js[] = {
 static const uint8_t theme_js[] = {
 #embed "ui/theme.js"
 };
+static const uint8_t top_js[] = {
+#embed "ui/top.js"
+};
 static const uint8_t value_js[] = {
 #embed "ui/value.js"
 };
@@ -87,12 +96,14 @@ static const grepvine_console_file files[] = {
     {"cluster.css", cluster_css, sizeof cluster_css},
     {"cluster.js", cluster_js, sizeof cluster_js},
     {"controls.css", controls_css, sizeof controls_css},
+    {"counts.js", counts_js, sizeof counts_js},
     {"document.js", document_js, sizeof document_js},
     {"dom.js", dom_js, sizeof dom_js},
     {"follow.js", follow_js, sizeof follow_js},
     {"format.js", format_js, sizeof format_js},
     {"icon.svg", icon_svg, sizeof icon_svg},
     {"index.html", index_html, sizeof index_html},
+    {"json.js", json_js, sizeof json_js},
     {"login.js", login_js, sizeof login_js},
     {"main.js", main_js, sizeof main_js},
     {"query.js", query_js, sizeof query_js},
@@ -105,6 +116,7 @@ static const grepvine_console_file files[] = {
     {"tables.js", tables_js, sizeof tables_js},
     {"text.js", text_js, sizeof text_js},
     {"theme.js", theme_js, sizeof theme_js},
+    {"top.js", top_js, sizeof top_js},
     {"value.js", value_js, sizeof value_js},
 };
 

@@ -105,6 +105,14 @@ export async function* records(path, signal) {
   }
 }
 
+/** Returns the records that a grep has `found`, and its `summary`. */
+export async function collect(path, signal) {
+  const found = await Array.fromAsync(records(path, signal));
+  const summary = found.pop();
+  if (summary?.type !== "summary") throw disconnected("the response ended before the search did");
+  return { found, summary };
+}
+
 /** Waits for the given time, or until the signal is aborted. */
 export function pause(milliseconds, signal) {
   return new Promise((resolve) => {

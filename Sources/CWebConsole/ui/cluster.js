@@ -6,20 +6,17 @@ import { jobTable, memberTable, moveList } from "./tables.js";
 import { Rates } from "./rates.js";
 import { replicaHealth, ring } from "./ring.js";
 
-const pollDelay = 2000;
-const timeout = 6000;
-
 /** The latest report of one path, and the error of the latest request if that failed. */
-class Source {
-  constructor(path, needs) {
-    Object.assign(this, { path, needs, report: null, error: null, time: null });
+export class Source {
+  constructor(path, needs, delay = 2000) {
+    Object.assign(this, { path, needs, delay, report: null, error: null, time: null });
   }
 
   async poll(onChange, signal) {
     // Permissions rarely change, and every refusal is written to the audit log.
     while (!signal.aborted && this.error?.status !== 403) {
       try {
-        const limited = AbortSignal.any([signal, AbortSignal.timeout(timeout)]);
+        const limited = AbortSignal.any([signal, AbortSignal.timeout(3 * this.delay)]);
         const report = await getJSON(this.path, limited);
         Object.assign(this, { report, error: null, time: new Date() });
       } catch (error) {
@@ -27,7 +24,7 @@ class Source {
         if (error.status === 403) this.report = null;
       }
       if (!signal.aborted) onChange(this);
-      await pause(pollDelay, signal);
+      await pause(this.delay, signal);
       await untilVisible();
     }
   }

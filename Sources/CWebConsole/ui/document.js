@@ -1,12 +1,14 @@
 // The document view: one page of a value as lines or as a hex dump, with its metadata.
 import { encode, getJSON } from "./api.js";
 import { badge, emptyState, errorNotice, fill, h, notice, setTitle } from "./dom.js";
-import { duration, number, sentence, size, visible } from "./format.js";
-import { addressOf, readQuery } from "./query.js";
-import { Excerpt, Key } from "./text.js";
+import { duration, localTime, number, sentence, size, timeOfVersion, visible } from "./format.js";
+import { formatted } from "./json.js";
+import { addressOf, isSearch, readQuery } from "./query.js";
+import { Excerpt, Key, decode } from "./text.js";
 import * as value from "./value.js";
 
 const maxLineBytes = 64 << 10;
+const maxJSONBytes = 256 << 10;
 /** The lines that a page shows before the line that the address names. */
 const leadingLines = 100;
 const maxMarkingTime = 5000;
@@ -38,7 +40,8 @@ class DocumentView {
     this.from = integer("from");
     this.signal = signal;
     setTitle(this.key.name);
-    const back = h("a.back", { href: addressOf(this.query) }, this.query.q ? "Results" : "Keys");
+    const back = h("a.back", { href: addressOf(this.query) },
+      isSearch(this.query) ? "Results" : "Keys");
     fill(root, back, h(".title", h("h1.key", this.key.label()), this.actions), this.facts,
       this.body);
   }
@@ -53,11 +56,13 @@ class DocumentView {
       this.showFacts(head);
       if (encodings) this.showEncodings(encodings);
       this.showOwners();
+      this.showNeighbours(timeOfVersion(head.version));
       if (head.size === 0) fill(this.body, emptyState("Empty value", "The value has no bytes."));
       else if (!this.decodes && head.bytes?.includes(0)) await this.showBytes(head);
       else await this.showLines(head);
       if (problem) this.body.prepend(notice("warning", "Not decoded in full.", sentence(problem)));
-      const target = this.body.querySelector(".target mark") ?? this.body.querySelector(".target");
+      const target = this.body.querySelector(":is(.target, .json) mark")
+        ?? this.body.querySelector(".target");
       const isBelow = target?.getBoundingClientRect().top > 0.9 * innerHeight;
       if (isBelow) target.scrollIntoView({ block: "center" });
     } catch (error) {
@@ -67,19 +72,33 @@ class DocumentView {
   }
 
   showFacts({ collection, type, size: bytes, version, ttl, mayBeStale }) {
-    if (collection) return fill(this.facts, fact("Type", collection));
     fill(this.facts,
-      type && fact("Type", type),
+      fact("Type", type),
       fact("Size", size(bytes)),
+      fact("Written", localTime(timeOfVersion(version))),
       fact("Expires", ttl === null ? "never" : `in ${duration(ttl)}`),
       fact("Version", h("code", version), mayBeStale && [" ", badge("warning", "May be stale")]));
-    fill(this.actions, h("button", { type: "button", onclick: () => this.download() }, "Download"));
+    fill(this.actions,
+      !collection && h("button", { type: "button", onclick: () => this.download() }, "Download"));
   }
 
   showEncodings(encodings) {
     const href = addressOf({ ...this.query, target: "raw" }, this.key.parameters);
     this.facts.append(fact("Encodings", encodings));
     this.actions.prepend(h("a.button", { href }, "Stored bytes"));
+  }
+
+  async showNeighbours(time) {
+    const links = ["Older record", "Newer record"].map((text) => h("a.button", text));
+    this.actions.append(...links);
+    try {
+      const found = await value.readNeighbours(this.key, time, this.query, this.signal);
+      for (const [index, record] of found.entries()) {
+        if (record) links[index].href = addressOf(this.query, new Key(record).parameters);
+      }
+    } catch (error) {
+      this.facts.append(fact("Neighbours", error.message));
+    }
   }
 
   async showOwners() {
@@ -131,8 +150,10 @@ class DocumentView {
       rows[Math.floor((this.target.offset - start) / 16)]?.classList.add("target");
     }
     const end = start + bytes.length;
+    const strings = decode(bytes).match(/[^\p{C}\ufffd]{3,}/gu)?.map((text) => h("code", text));
     this.showPage(`Binary value, bytes ${number(start)}–${number(end - 1)}`,
-      h(".lines.hex", { tabindex: 0 }, rows),
+      h(".binary", h(".lines.hex", { tabindex: 0 }, rows),
+        strings && h(".strings", h("h2.note", "Text in these bytes"), strings)),
       start ? start - bytesPerPage : null, end < head.size ? end : null);
   }
 
@@ -150,6 +171,9 @@ class DocumentView {
     const { lines, total, hasMore } = page;
     const last = first + lines.length - 1;
     const warning = await this.markMatches(lines, first, last);
+    const json = total === 1 && lines[0]
+      && formatted(new Excerpt(lines[0].bytes, lines[0].matches ?? [], maxJSONBytes));
+    if (json) return this.showPage("Formatted JSON", h("code.json", json), null, null, warning);
     const rows = lines.map(({ number: line, bytes, matches = [], isPartial }) =>
       h(`.line.${line === target.line ? "target" : ""}`, h("span.number", line),
         h("code", new Excerpt(bytes, matches, maxLineBytes).nodes(),

@@ -1,7 +1,7 @@
 // The matches that are written while the page is open, newest first (docs/guides/changes.md).
 import { disconnected, pause, records, untilVisible } from "./api.js";
 import { badge, errorNotice, fill, h, notice, patch } from "./dom.js";
-import { count, number, timeOfDay, timeOfVersion } from "./format.js";
+import { count, localTime, number, timeOfDay, timeOfVersion } from "./format.js";
 import { grepPath } from "./query.js";
 import { documentCard, hitOf } from "./results.js";
 import { Key } from "./text.js";
@@ -69,8 +69,8 @@ class LiveList {
     this.timer = null;
     const cards = [...this.documents.values()].map((entry) => {
       const extent = entry.matches > maxLines && `first ${maxLines} lines · `;
-      return (entry.card ??=
-        documentCard(entry.key, entry.hits, this.query, [extent, timeOfVersion(entry.version)]));
+      const note = [extent, localTime(timeOfVersion(entry.version))];
+      return (entry.card ??= documentCard(entry.key, entry.hits, this.query, note));
     });
     // Cards that stay are not touched, so they keep the focus and the selection.
     for (const card of [...this.cards.children]) if (!cards.includes(card)) card.remove();
@@ -132,7 +132,7 @@ export async function follow(root, query, onStart, signal) {
   let [cursor, failures] = [null, 0];
   while (!signal.aborted) {
     try {
-      const path = grepPath(query,
+      const path = grepPath({ ...query, from: "", to: "" },
         { follow: true, cursor, existing: !cursor && "false", max: maxLines + 1 });
       for await (const record of connection(path, signal)) {
         list.take(record);

@@ -14,6 +14,7 @@ export function size(bytes) {
 }
 
 export function duration(milliseconds) {
+  if (milliseconds < 1000) return `${Math.round(milliseconds)} ms`;
   const units = [["d", 86_400_000], ["h", 3_600_000], ["min", 60_000]];
   const [name, length] = units.find(([, unit]) => milliseconds >= 2 * unit) ?? ["s", 1000];
   return `${Math.round(milliseconds / length)} ${name}`;
@@ -22,7 +23,13 @@ export function duration(milliseconds) {
 export const timeOfDay = (date = new Date()) => date.toLocaleTimeString("en-GB");
 
 /** Returns the time of a write. Its version begins with 48 bits of milliseconds in hexadecimal. */
-export const timeOfVersion = (version) => timeOfDay(new Date(parseInt(version.slice(0, 12), 16)));
+export const timeOfVersion = (version) => parseInt(version.slice(0, 12), 16);
+
+export const isoTime = (time) => new Date(time).toISOString();
+
+/** Returns a time such as `2026-03-01 09:30:00.250` in the browser's zone. */
+export const localTime = (time) =>
+  isoTime(time - 60_000 * new Date(time).getTimezoneOffset()).replace("T", " ").slice(0, -1);
 
 /** Control characters other than the tab, and characters that reorder or break a line. */
 const invisible = /[\0-\x08\x0a-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/g;

@@ -4,10 +4,11 @@ import { showCluster } from "./cluster.js";
 import { showDocument } from "./document.js";
 import { showLogin } from "./login.js";
 import { showSearch } from "./search.js";
+import { showTop } from "./top.js";
 
 const main = document.querySelector("main");
 const searchTab = document.getElementById("search-tab");
-const clusterTab = document.getElementById("cluster-tab");
+const pages = new Map([["cluster", showCluster], ["top", showTop]]);
 const logIn = document.getElementById("log-in");
 const logOut = document.getElementById("log-out");
 let current = new AbortController();
@@ -26,11 +27,13 @@ function show(view) {
 
 function route() {
   const parameters = new URLSearchParams(location.search);
-  const isCluster = parameters.get("view") === "cluster";
+  const page = pages.get(parameters.get("view"));
   const isDocument = parameters.has("key") || parameters.has("key_bytes");
-  searchTab.setAttribute("aria-current", isCluster ? "false" : "page");
-  clusterTab.setAttribute("aria-current", isCluster ? "page" : "false");
-  const view = isCluster ? showCluster : isDocument ? showDocument : showSearch;
+  for (const tab of searchTab.parentNode.children) {
+    const isCurrent = pages.get(new URLSearchParams(tab.search).get("view")) === page;
+    tab.setAttribute("aria-current", isCurrent ? "page" : "false");
+  }
+  const view = page ?? (isDocument ? showDocument : showSearch);
   show((signal) => view(main, parameters, signal));
 }
 
@@ -40,9 +43,10 @@ function followLink(event) {
   if (!link || link.download || event.defaultPrevented) return;
   if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
   event.preventDefault();
+  const { href } = new URL(link.getAttribute("href"), location);
   // The results put the focus back on this link when the user returns to them.
-  history.replaceState({ ...history.state, opened: link.href }, "");
-  history.pushState(null, "", link.href);
+  history.replaceState({ ...history.state, opened: href }, "");
+  history.pushState(null, "", href);
   route();
 }
 

@@ -7,13 +7,16 @@ export const targets = [
   ["", "Values"], ["raw", "Stored bytes"], ["keynames", "Key names"],
   ["unreadable", "Unreadable values"],
 ];
+export const orders = [["", "Newest first"], ["oldest", "Oldest first"], ["key", "By key"]];
+/** The text fields that turn the listing of keys into a search. */
+export const filters = ["q", "and", "not", "path", "glob", "from", "to", "by"];
 const flags = ["literal", "case", "word", "quorum", "follow"];
 
 export function readQuery(parameters) {
   const context = Number(parameters.get("context") ?? 1);
   return {
-    q: parameters.get("q") ?? "",
-    prefix: parameters.get("prefix") ?? "",
+    ...Object.fromEntries([...filters, "prefix", "order"]
+      .map((name) => [name, parameters.get(name) ?? ""])),
     target: targets.find(([name]) => name === parameters.get("target"))?.[0] ?? "",
     context: contextChoices.includes(context) ? context : 1,
     ...Object.fromEntries(flags.map((name) => [name, parameters.get(name) === "true"])),
@@ -26,21 +29,24 @@ export const addressOf = (query, further = {}) =>
 
 export const consistencyOf = (query) => (query.quorum || query.follow ? "quorum" : "one");
 
-/** Returns the API path of a grep. An empty pattern matches every line. */
-export const grepPath = (query, further) =>
-  query.target === "unreadable"
-    ? `grep${queryString({ unreadable: true, prefix: query.prefix, ...further })}&pattern=`
-    : searchPath(query, further);
+export const isSearch = (query) =>
+  filters.some((name) => query[name]) || query.target === "unreadable";
 
-const searchPath = (query, further) =>
-  "grep" + queryString({
-    pattern: query.q || "^",
-    fixed: query.literal && query.q !== "",
-    word: query.word && query.q !== "",
-    ignorecase: !query.case,
-    prefix: query.prefix,
-    context: query.context || null,
-    raw: query.target === "raw",
-    keynames: query.target === "keynames",
-    ...further,
+export const escaped = (text) => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+
+/** Returns the API path of a grep. An empty pattern matches every line. */
+export function grepPath(query, further) {
+  const { q, literal, word, target, prefix, glob } = query;
+  const scope = { prefix, glob, newerthan: query.from, olderthan: query.to, ...further };
+  if (target === "unreadable") return `grep${queryString({ unreadable: true, ...scope })}&pattern=`;
+  // The pattern `^` cannot be literal or a word, so the other patterns then spell that out.
+  const edge = word ? "\\b" : "";
+  const [and, not] = [query.and, query.not].map((text) =>
+    q || !text ? text : `${edge}(?:${literal ? escaped(text) : text})${edge}`);
+  return "grep" + queryString({
+    pattern: q || "^", and, not, jsonpath: query.path,
+    fixed: literal && q !== "", word: word && q !== "", ignorecase: !query.case,
+    context: query.context || null, raw: target === "raw", keynames: target === "keynames",
+    ...scope,
   });
+}

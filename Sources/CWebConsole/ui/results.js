@@ -1,7 +1,7 @@
 // One page of a search: its hits by document, and how complete it is.
-import { disconnected, records, session } from "./api.js";
+import { collect, session } from "./api.js";
 import { badge, emptyState, h, notice } from "./dom.js";
-import { count, number, size } from "./format.js";
+import { count, localTime, number, size } from "./format.js";
 import { addressOf, consistencyOf, grepPath } from "./query.js";
 import { Excerpt, Key, bytesOf } from "./text.js";
 
@@ -22,13 +22,13 @@ export const hitOf = ({ type, line, offset, text, bytes, matches, encodings }) =
   excerpt: new Excerpt(bytesOf(text, bytes), matches, maxLineBytes),
 });
 
-function lineRow(hit, key, query) {
+function lineRow(hit, key, query, label = hit.line) {
   const isMatch = hit.type === "match";
   const link = h(`a.number.${isMatch ? "stop" : ""}`, {
     href: addressOf(query, { ...key.parameters, line: hit.line, offset: hit.offset }),
     tabindex: !isMatch && -1,
     "aria-label": `${key.name}, line ${hit.line}`,
-  }, hit.line);
+  }, label);
   // The text is outside the link, so that it can be selected.
   const onclick = () => getSelection().isCollapsed && link.click();
   return h(`.line.${hit.type}`, link, h("code", { onclick }, hit.excerpt.nodes()));
@@ -47,6 +47,16 @@ export function documentCard(key, hits, query, note, encodings = hits[0]?.encodi
     h("header", h("h2", title), h("span.note", encodings?.join(", "),
       encodings && note && " · ", note)),
     h(".lines", rows));
+}
+
+/** Returns the row for a document of one line. It leaves out the generated part of a key. */
+function recordRow(key, hit, query, time) {
+  const row = lineRow(hit, key, query, time.replace(localTime(Date.now()).slice(0, 11), ""));
+  const link = h("a.key", { href: addressOf(query, key.parameters), title: key.name },
+    key.name.replace(/([\da-f]{16}-){2}[\da-f]{12}$/, "…"));
+  if (query.target !== "keynames") row.firstChild.after(h("h2", link));
+  if (hit.encodings) row.lastChild.append(h("span.omitted", hit.encodings.join(", ")));
+  return h("article.hit.record", row);
 }
 
 function incompleteNotice({ missing, reasons: names }) {
@@ -78,37 +88,41 @@ function summaryLine(summary, query, isLaterPage) {
 export const scopeHint = () =>
   session.token && " Only the keys that your token may read are included.";
 
-/** Runs a search. Returns the nodes `summary` and `content`, and the cursor `next`. */
+/** Searches. Returns the nodes `summary` and `content`, the cursor `next` and the `texts`. */
 export async function search(query, cursor, signal) {
-  const path = grepPath(query, { ...pageLimits, consistency: consistencyOf(query), cursor });
+  const order = query.order !== "key" && { [query.order ? "sort" : "sortr"]: "modified" };
+  const { found, summary } = await collect(grepPath(query, {
+    ...pageLimits, ...order, timestamps: true, consistency: consistencyOf(query), cursor,
+  }), signal);
   const documents = [];
-  let summary;
-  for await (const record of records(path, signal)) {
-    if (record.type === "summary") {
-      summary = record;
-      continue;
-    }
+  for (const record of found) {
     if (documents.at(-1)?.key.id !== Key.idOf(record)) {
-      documents.push({ key: new Key(record), hits: [], encodings: record.encodings });
+      documents.push({ ...record, key: new Key(record), hits: [] });
     }
     if (record.type !== "document") documents.at(-1).hits.push(hitOf(record));
   }
-  if (!summary) throw disconnected("the response ended before the search did");
-  const cards = documents.map(({ key, hits, encodings }) => {
-    const lines = hits.filter((hit) => hit.type === "match").length;
-    return documentCard(key, hits, query, lines > 0 && count(lines, "line"), encodings);
-  });
+  const cards = [];
+  for (const { key, hits, encodings, time } of documents) {
+    const written = localTime(Date.parse(time));
+    if (hits.length === 1 && hits[0].line === 1) {
+      if (!cards.at(-1)?.matches(".records")) cards.push(h(".card.records"));
+      cards.at(-1).append(recordRow(key, hits[0], query, written));
+    } else cards.push(documentCard(key, hits, query, written, encodings));
+  }
+  const inNames = query.q && !query.target && !query.path
+    && h("a.button", { href: addressOf({ ...query, target: "keynames" }) }, "Search key names");
   const place = ["No document", query.prefix && [" below ", h("code", query.prefix)]];
-  const condition = query.target === "unreadable" ? " is unreadable." : " matches the pattern.";
+  const condition = query.target === "unreadable" ? " is unreadable." : " matches.";
   const isEmpty = summary.complete && !cards.length && !cursor && !query.follow;
   return {
     summary: summaryLine(summary, query, Boolean(cursor)),
     content: [
       !summary.complete && incompleteNotice(summary),
       unreadableNotice(summary, query),
-      isEmpty && emptyState("No matches", place, condition, scopeHint()),
+      isEmpty && emptyState("No matches", place, condition, scopeHint(), inNames),
       cards,
     ],
     next: summary.cursor,
+    texts: found.filter(({ type }) => type === "match").map(({ text }) => text),
   };
 }

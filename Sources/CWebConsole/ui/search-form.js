@@ -1,6 +1,7 @@
 // The search box and its options.
 import { h, svg } from "./dom.js";
-import { contextChoices, targets } from "./query.js";
+import { isoTime, localTime } from "./format.js";
+import { contextChoices, filters, orders, targets } from "./query.js";
 
 const plain = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
 
@@ -15,7 +16,16 @@ const select = (name, label, chosen, choices) =>
     h("select", { name }, choices.map(([value, text]) =>
       h("option", { value: String(value), selected: value === chosen }, text))));
 
+/** Converts a date, or a time of today. Other text, such as `15m`, is left to the node. */
+function converted(text, format) {
+  const full = text.replace(/^(?=\d\d?:)/, localTime(Date.now()).slice(0, 11));
+  const time = /^\d{4}-\d\d-\d\d/.test(full) && Date.parse(full[10] ? full : `${full} 00:00`);
+  return time ? format(time) : text;
+}
+
 export function searchForm(query) {
+  const field = (name, label, placeholder, value = query[name]) =>
+    h("label.field.text", label, h("input", { ...plain, name, value, placeholder }));
   const lines = contextChoices.map((n) => [n, ["None", "1 line"][n] ?? `${n} lines`]);
   return h("form.search", { role: "search" },
     h(".search-box",
@@ -29,9 +39,14 @@ export function searchForm(query) {
       toggle("regex", ".*", "Regular expression", !query.literal),
       toggle("case", "Aa", "Match case", query.case),
       toggle("word", "\\b", "Whole words", query.word)),
+    h(".filters",
+      field("prefix", "Prefix", "all keys"), field("glob", "Glob", "e.g. *:user:*"),
+      field("and", "And", "another pattern"), field("not", "Not", "a pattern to exclude"),
+      field("path", "JSON path", "e.g. $.status >= 500"), field("by", "Count by", "e.g. $.status"),
+      field("from", "From", "15m, 09:00 or a date", converted(query.from, localTime)),
+      field("to", "To", "now", converted(query.to, localTime))),
     h(".options",
-      h("label.field.prefix", "Prefix",
-        h("input", { ...plain, name: "prefix", value: query.prefix, placeholder: "all keys" })),
+      select("order", "Order", query.order, orders),
       select("target", "In", query.target, targets),
       select("context", "Context", query.context, lines),
       select("quorum", "Consistency", query.quorum, [[false, "ONE"], [true, "QUORUM"]]),
@@ -43,9 +58,10 @@ export function searchForm(query) {
 
 export function queryOf({ elements }) {
   return {
-    q: elements.q.value,
-    prefix: elements.prefix.value,
-    target: elements.target.value,
+    ...Object.fromEntries([...filters, "prefix", "order", "target"]
+      .map((name) => [name, elements[name].value])),
+    from: converted(elements.from.value, isoTime),
+    to: converted(elements.to.value, isoTime),
     context: Number(elements.context.value),
     literal: !elements.regex.checked,
     case: elements.case.checked,

@@ -1,9 +1,10 @@
 // The search view: keeps the form, the address and the results in step.
 import { browse } from "./browse.js";
+import { showCounts } from "./counts.js";
 import { badge, errorNotice, fill, h, setTitle } from "./dom.js";
 import { follow } from "./follow.js";
 import { sentence } from "./format.js";
-import { addressOf, readQuery } from "./query.js";
+import { addressOf, isSearch, readQuery } from "./query.js";
 import { search } from "./results.js";
 import { queryOf, searchForm } from "./search-form.js";
 
@@ -15,6 +16,8 @@ class SearchView {
   live = h("section.live", { "aria-label": "New matches" });
   summary = h(".summary", { id: "summary", role: "status" });
   results = h("section.results", { "aria-label": "Results" });
+  chart = h("section.card.histogram", { "aria-label": "Matches over time" });
+  facets = h("aside.card.facets", { "aria-label": "Counts" });
   pager = h("nav.pager", { "aria-label": "Pages of results" });
   /** The requests of the query, and those of its current page. */
   running = new AbortController();
@@ -26,8 +29,8 @@ class SearchView {
     this.cursor = parameters.get("cursor");
     this.form = searchForm(this.query);
     this.input = this.form.elements.q;
-    fill(root, h("h1.unseen", "Search"), this.form, this.live, this.summary, this.results,
-      this.pager);
+    fill(root, h("h1.unseen", "Search"), this.form, this.live, this.summary, this.chart,
+      h(".columns", this.results, this.facets), this.pager);
     this.form.addEventListener("input", ({ target }) => this.onInput(target));
     root.addEventListener("keydown", (event) => this.onKey(event), { signal });
     signal.addEventListener("abort", () => this.stop());
@@ -64,6 +67,7 @@ class SearchView {
     this.running = new AbortController();
     setTitle(this.query.q);
     fill(this.live);
+    this.chart.inert = this.facets.inert = true;
     if (!this.query.follow) return this.load();
     this.markStale();
     // The search begins after the feed has, so that no write falls between the two.
@@ -85,8 +89,7 @@ class SearchView {
       if (!signal.aborted) fill(this.summary, badge("neutral", "Searching"));
     }, 400);
     try {
-      const isSearch = this.query.q || this.query.target === "unreadable";
-      const page = await (isSearch ? search : browse)(this.query, this.cursor, signal);
+      const page = await (isSearch(this.query) ? search : browse)(this.query, this.cursor, signal);
       if (!signal.aborted) this.showPage(page);
     } catch (error) {
       if (!signal.aborted) this.showError(error);
@@ -95,7 +98,11 @@ class SearchView {
     }
   }
 
-  showPage({ summary, content, next }) {
+  showPage({ summary, content, next, texts }) {
+    const { chart, facets, query } = this;
+    // The counts belong to the query, so its further pages keep them.
+    if (!texts?.length || query.follow) [chart, facets].forEach((card) => fill(card));
+    else if (facets.inert) showCounts(chart, facets, query, texts, this.loading.signal);
     fill(this.summary, summary);
     fill(this.results, content);
     this.results.classList.remove("stale");
@@ -113,12 +120,12 @@ class SearchView {
   }
 
   showError(error) {
-    if (error.code !== "bad-pattern") {
+    if (!["bad-pattern", "bad-request"].includes(error.code)) {
       return this.showPage({ content: errorNotice(error, () => this.load()) });
     }
     // A pattern is often invalid while it is typed, so the last results stay, dimmed.
     this.input.setAttribute("aria-invalid", "true");
-    fill(this.summary, badge("bad", "Invalid pattern"), h("span", sentence(error.message)));
+    fill(this.summary, badge("bad", "Invalid search"), h("span", sentence(error.message)));
   }
 
   async turnTo(cursor, trail) {

@@ -12,14 +12,14 @@ const tones = {
 };
 
 const stateBadge = (state) => badge(tones[state] ?? "neutral", state);
-const figure = (value, format = number) =>
+export const figure = (value, format = number) =>
   h("td.figure", (value ?? null) === null ? "–" : format(value));
 const swatch = (member) => h(`span.swatch.${colourOf(member)}`);
-const progress = (value, max, label) =>
+export const progress = (value, max, label) =>
   h("progress", { value, max: Math.max(1, max), "aria-label": label });
 
 /** Returns a table that scrolls sideways if it must. The columns from `figures` on are numbers. */
-function table(label, headings, figures, rows) {
+export function table(label, headings, figures, rows) {
   const cells = headings.map((text, column) =>
     h(`th.${column >= figures ? "figure" : ""}`, { scope: "col" }, text));
   return h(".scroller", { tabindex: 0, role: "group", "aria-label": label },

@@ -54,7 +54,7 @@ export class Key {
 
   /** Returns the name with its last segment emphasised. */
   label() {
-    const split = this.name.lastIndexOf("/", this.name.length - 2) + 1;
+    const split = /^(.*[:/](?=.))?/s.exec(this.name)[0].length;
     return [h("span.folder", this.name.slice(0, split)), h("wbr"), this.name.slice(split)];
   }
 }

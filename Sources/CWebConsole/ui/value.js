@@ -1,5 +1,6 @@
 // Reads of the parts of one value. No read transfers more than a bounded part of a large value.
-import { ApiError, encode, errorOf, queryString, records, request } from "./api.js";
+import { ApiError, collect, encode, errorOf, queryString, records, request } from "./api.js";
+import { isoTime } from "./format.js";
 import { consistencyOf, grepPath } from "./query.js";
 import { Key, bytesOf } from "./text.js";
 
@@ -24,25 +25,49 @@ export async function requestValue(key, parameters, options) {
   }
 }
 
-/** Returns a value's metadata with one page of its bytes, or the kind of a collection. */
-export async function readBytes(key, offset, signal) {
-  const headers = { range: `bytes=${offset}-${offset + bytesPerPage - 1}` };
+/** Returns a value's metadata with some of its bytes, or with the kind of its `collection`. */
+export async function readBytes(key, offset, signal, length = bytesPerPage) {
+  const headers = { range: `bytes=${offset}-${offset + length - 1}` };
   const response = await requestValue(key, {}, { signal, headers, accept: [409, 416] });
-  if (response.status === 409) {
-    const error = await errorOf(response);
-    if (error.code !== "wrong-type") throw error;
-    return { collection: /holds an? ([^;]+)/.exec(error.message)?.[1] ?? "collection" };
-  }
+  const error = response.status === 409 && await errorOf(response);
+  if (error && error.code !== "wrong-type") throw error;
+  const collection = error && (/holds an? ([^;]+)/.exec(error.message)?.[1] ?? "collection");
   const types = { "application/json": "JSON", "text/plain": "text" };
   const ttl = response.headers.get("grepvine-ttl");
   return {
-    type: response.ok ? types[response.headers.get("content-type").split(";")[0]] ?? "bytes" : null,
-    size: totalIn(response, "content-range"),
+    collection,
+    type: collection || (types[response.headers.get("content-type").split(";")[0]] ?? "bytes"),
+    size: collection ? +response.headers.get("grepvine-size") : totalIn(response, "content-range"),
     version: response.headers.get("etag").replace(/^W\/|"/g, ""),
     ttl: ttl && parseInt(ttl),
     mayBeStale: response.headers.has("grepvine-may-be-stale"),
     bytes: await bytesIn(response),
   };
+}
+
+/** Returns the records of a key's folder that were written just before and just after it. */
+export async function readNeighbours(key, time, query, signal) {
+  const end = key.bytes.findLastIndex((byte) => ":/".includes(String.fromCharCode(byte))) + 1;
+  const list = async (from, to, options) => {
+    const path = grepPath({ q: "", target: "keynames", prefix: key.bytes.subarray(0, end) }, {
+      newerthan: from && isoTime(from), olderthan: to && isoTime(to), files: true,
+      timestamps: true, consistency: consistencyOf(query), ...options,
+    });
+    const { found, summary } = await collect(path, signal);
+    if (!summary.complete) throw new ApiError(0, "incomplete", "the search is incomplete");
+    return found;
+  };
+  // Bounds are whole milliseconds, which many records can share. Only the ascending order is used
+  // within one, because equal timestamps are in key order in both directions.
+  const during = (start) => list(start, start + 1, { sort: "modified" });
+  const peers = await during(time);
+  const index = peers.findIndex((record) => Key.idOf(record) === key.id);
+  if (index < 0) return [];
+  const [earlier] = index ? [] : await list(null, time, { sortr: "modified", limit: 1 });
+  return [
+    earlier ? (await during(Date.parse(earlier.time))).at(-1) : peers[index - 1],
+    peers[index + 1] ?? (await list(time + 1, null, { sort: "modified", limit: 1 }))[0],
+  ];
 }
 
 /** Returns whether a value `canDecode`, its `encodings`, and the `problem` if it is unreadable. */
@@ -82,8 +107,9 @@ export async function readLines(key, first, decode, signal) {
 /** Yields the lines of one key that match a query and have a number from `first` to `last`. */
 export async function* readMatches(key, query, first, last, signal) {
   const target = query.target === "raw" ? "raw" : "";
+  const { q, literal, word } = query;
   // The key precedes all other keys of which it is a prefix.
-  const path = grepPath({ ...query, target, prefix: key.bytes, context: 0 },
+  const path = grepPath({ q, literal, word, case: query.case, target, prefix: key.bytes },
     { limit: last, consistency: consistencyOf(query) });
   for await (const hit of records(path, signal)) {
     if (hit.type === "summary" && hit.reasons.some((name) => name !== "unreadable")) {

@@ -1,5 +1,6 @@
 """The pages of the web console against real nodes."""
 
+import json
 import pathlib
 import re
 from urllib.parse import quote
@@ -44,14 +45,14 @@ def set_hidden(page, is_hidden):
 
 
 def test_a_search_obeys_its_options_and_its_address(nodes, console):
-    page = console(nodes[0])
+    page = console(nodes[0], "?order=key")
     shows(page, ".empty", "No documents", "an empty cluster says how to load documents")
     store(nodes[1], {
         "notes/a": "before\nnaïve 😀 Needle, needles\nafter\n",
         "other/b": "a needle a.c abc"})
     page.locator("#pattern").press_sequentially("needle")
     shows(page, "mark", ["Needle", "needle", "needle"], "matches after non-ASCII are marked")
-    assert sum("/v1/grep" in url for url in page.urls) < 6, "typing is debounced"
+    assert sum("limit=50" in url for url in page.urls) < 6, "typing is debounced"
     shows(page, ".context code", ["before", "after"], "context lines surround a match")
     shows(page, "#summary", "Complete2 lines in 2 documents", "the result says it is complete")
     page.get_by_label("Whole words").check()
@@ -73,7 +74,7 @@ def test_a_search_obeys_its_options_and_its_address(nodes, console):
 
 def test_results_have_pages(nodes, console):
     store(nodes[1], {f"many/{n:03}": f"item {n}" for n in range(120)})
-    page = console(nodes[0], "?q=item(")
+    page = console(nodes[0], "?q=item(&order=key")
     shows(page, "#summary", "Unclosed group", "an invalid pattern is explained")
     page.fill("#pattern", "item")
     pages = [[f"many/{n:03}" for n in range(120)][at:at + 50] for at in (0, 50, 100)]
@@ -109,7 +110,45 @@ def test_the_root_lists_keys_by_folders(nodes, console):
     page = console(nodes[0])
     page.goto(nodes[0].url)
     page.get_by_role("link", name="notes/").click()
-    shows(page, ".listing li", ["notes/a"], "the root leads to a listing by folders")
+    shows(page, ".listing .key", ["notes/a"], "the root leads to a listing by folders")
+    call(nodes[0].resp, "HSET", "app:cart", "item", "1")
+    call(nodes[0].resp, "EXPIRE", "app:cart", 7300)
+    store(nodes[1], {"app:user:1": "a", "app:user:2": "b"})
+    page.goto(f"{nodes[0].url}/ui/?prefix=app:&quorum=true")
+    rows = [re.compile(r"app:user:\D+2\d+ Bnever"), re.compile(r"app:carthash\d+ Bin 2 h")]
+    shows(page, ".listing tbody tr", rows, "keys fold at colons, with type, size and lifetime")
+    page.fill("#pattern", "cart")
+    page.get_by_role("link", name="Search key names").click()
+    shows(page, ".match code", ["app:cart"], "a search without matches offers the key names")
+
+
+def test_records_are_ordered_counted_filtered_and_linked(nodes, console):
+    records = [json.dumps({"id": 2**63 + n, "status": [200, "200", 'a "b"'][n % 3]})
+               for n in range(3000)]
+    nodes[0].request("POST", "/v1/ingest?prefix=log:&consistency=all", "\n".join(records))
+    store(nodes[0], {"other": "text"})
+    page = console(nodes[0], "?q=status", timezone_id="Asia/Kolkata")
+    shows(page, ".record code", records[:-51:-1], "the newest records come first")
+    shows(page, ".histogram", "3,000 matching lines", "the total covers all pages")
+    page.get_by_role("link", name="status", exact=True).click()
+    for value, total in [("200", "2,000"), ('a "b"', "1,000")]:
+        page.locator(".value", has_text=value).click()
+        shows(page, ".histogram", f"{total} matching", f"a click on {value} selects its group")
+        page.go_back()
+    page.get_by_label("And", exact=True).fill("77580[89],")
+    page.get_by_label("Not", exact=True).fill('"200"')
+    shows(page, ".record code", records[:1], "AND and NOT")
+
+    store(nodes[0], {"log:last": '{"status":[],"n":1.0}'})
+    page.goto(f"{nodes[0].url}/ui/?q=status")
+    page.locator(".histogram a").last.click()
+    shows(page, ".record h2", ["log:last"], "a bar narrows the range")
+    page.get_by_label("Match case").check()
+    page.locator(".record code").click()
+    assert page.inner_text(".json") == '{\n  "status": [],\n  "n": 1.0\n}'
+    for name, n in [("Older", 2999), ("Older", 2998), ("Newer", 2999)]:
+        page.get_by_role("link", name=f"{name} record").click()
+        shows(page, ".json", f'"id": {2**63 + n},', "a neighbour, with all digits of its number")
 
 
 def test_every_kind_of_document_opens_at_its_match(nodes, console):
@@ -226,7 +265,7 @@ def test_a_followed_search_resumes_and_leaves_no_stream_open(new_cluster, consol
     for pattern in ["e", "er", "err("]:
         page.fill("#pattern", pattern)
         page.keyboard.press("Enter")
-    shows(page, "#summary", "Invalid pattern", "an invalid pattern is not followed")
+    shows(page, "#summary", "Invalid search", "an invalid pattern is not followed")
     wait_until("earlier patterns have no stream", lambda: open_streams(nodes[0]) == 0)
     page.fill("#pattern", "error")
     for leave in [page.get_by_role("link", name="Cluster").click,
@@ -314,6 +353,11 @@ def test_a_login_grants_the_rights_of_its_token(new_cluster, console, certs):
     shows(page, ".hit h2", ["team/a"], "a token with a prefix finds only its keys")
     page.reload()
     shows(page, ".hit h2", ["team/a"], "the login survives a reload")
+    shows(page, ".value", ["team/1"], "the counts cover only its keys")
+    page.get_by_role("link", name="Top").click()
+    shows(page, ".card:has-text('Largest') .key", ["team/a"], "and so does the top page")
+    page.get_by_role("link", name="Search").click()
+    shows(page, ".listing tbody tr", [re.compile(r"team/\D+1")], "and the listing")
     page.goto(f"{nodes[0].url}/ui/?key=private/b")
     shows(page, ".notice", "Not permitted", "another key is refused")
     page.get_by_role("link", name="Cluster").click()
@@ -347,7 +391,8 @@ def test_an_anonymous_user_can_log_in(nodes, console):
 
 def test_the_console_works_by_keyboard_in_both_themes_and_on_a_phone(nodes, console):
     key = "folder/" + "k" * 200
-    store(nodes[0], {"a": "needle 1\nneedle 2", key: "needle" + "w" * 900})
+    store(nodes[0], {key: "needle" + "w" * 900})
+    store(nodes[0], {"a": "needle 1\nneedle 2"})
     page = console(nodes[0], "?view=cluster", color_scheme="dark")
     expect(page.locator(".ring svg")).to_be_visible()
     page.keyboard.press("/")
@@ -365,7 +410,8 @@ def test_the_console_works_by_keyboard_in_both_themes_and_on_a_phone(nodes, cons
     page.reload()
     expect(page.locator("body")).to_have_css("background-color", "rgb(247, 247, 249)")
     page = console(nodes[0], **PHONE)
-    for query, content in [("q=needle", "mark"), ("prefix=folder/", ".listing"),
+    for query, content in [("q=needle", ".value"), ("prefix=folder/", ".listing"),
+                           ("view=top", ".top"),
                            (f"key={key}", ".line"), ("view=cluster", ".ring svg")]:
         page.goto(f"{nodes[0].url}/ui/?{query}")
         expect(page.locator(content).first).to_be_visible()

@@ -1,0 +1,51 @@
+// JSON records. Their text is never rebuilt from parsed values, which would round large numbers.
+import { h } from "./dom.js";
+
+const tokens = /("(?:[^"\\]|\\.)*")(?=\s*(:)?)|\{\s*\}|\[\s*\]|[{}[\],:]|([^\s{}[\],:]+)/gs;
+const [maxIndent, maxMembers] = [32, 16];
+
+/** Returns the value of a JSON text; undefined if the text is invalid. */
+function parse(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Indents an excerpt, and keeps its marks. Returns null unless it is a JSON object or array. */
+export function formatted({ parts, before, after }) {
+  const text = parts.join("");
+  if (before || after || !(parse(text) instanceof Object)) return null;
+  let [depth, offset] = [0, 0];
+  const ends = parts.map((part) => (offset += part.length));
+  const marked = (from, to) => ends.flatMap((end, index) => {
+    const part = text.slice(Math.max(from, ends[index - 1] ?? 0), Math.min(to, end));
+    return !part ? [] : index % 2 ? h("mark", part) : part;
+  });
+  const newline = (step) => new Text(`\n${"  ".repeat(Math.min(maxIndent, depth += step))}`);
+  const output = new DocumentFragment();
+  for (const { 0: token, 1: string, 2: colon, 3: literal, index } of text.matchAll(tokens)) {
+    const kind = colon ? "name" : string ? "string" : literal ? "literal" : "sign";
+    output.append(h(`span.json-${kind}`, /^[}\]]$/.test(token) && newline(-1),
+      marked(index, index + token.length), token === ":" && " ",
+      /^[{[,]$/.test(token) && newline(token === "," ? 0 : 1)));
+  }
+  return output;
+}
+
+/** Returns the paths of the first scalar members of some texts, to a depth of three. */
+export function memberPaths(texts) {
+  const step = (name) => (/^[a-z_]\w*$/i.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`);
+  const paths = (value, path, depth) => !(value instanceof Object) ? (depth ? [path] : [])
+    : depth === 3 || Array.isArray(value) ? []
+    : Object.keys(value).flatMap((name) => paths(value[name], path + step(name), depth + 1));
+  return [...new Set(texts.flatMap((text) => paths(parse(text), "$", 0)))].slice(0, maxMembers);
+}
+
+/** Returns the filter for a counted value, which has lost its type; false if it is no scalar. */
+export function conditionOf(path, text) {
+  const [value, asString] = [parse(text), `${path} == ${JSON.stringify(text)}`];
+  if (value === undefined || typeof value === "string" || text !== text.trim()) return asString;
+  return !(value instanceof Object) && `(${path} == ${text} || ${asString})`;
+}
