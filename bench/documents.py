@@ -95,15 +95,18 @@ def compare(rounds, functions, *arguments):
 class Nodes:
     """A cluster of one build that holds the documents."""
 
-    def __init__(self, stack, binary, count, commands):
-        self.cluster = comparison.start_nodes(stack, binary, count, "--max-memory", "2g")
+    def __init__(self, stack, binary, count, commands, flags=("--max-memory", "2g")):
+        self.cluster = comparison.start_nodes(stack, binary, count, *flags)
         self.members = self.cluster.members
+        self.link = http.client.HTTPConnection(HOST, self.members[1 % count].http, timeout=300)
+        stack.callback(self.link.close)
+        self.load(commands)
+
+    def load(self, commands):
         with open(commands) as file:
             subprocess.run(
                 ["redis-cli", "-p", str(self.members[0].resp), "--pipe"], stdin=file,
                 stdout=subprocess.DEVNULL, check=True, timeout=300)
-        self.link = http.client.HTTPConnection(HOST, self.members[1 % count].http, timeout=300)
-        stack.callback(self.link.close)
 
     def get(self, path, **parameters):
         target = f"{path}?{urllib.parse.urlencode(parameters)}"
