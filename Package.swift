@@ -103,7 +103,7 @@ let package = Package(
         library("Compression", ["CCompression", "CZlib"]),
         library(
             "Search", safe: true,
-            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors"],
+            ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"],
             with: alwaysOptimised),
         // Edges: memory and sockets.
         library(
@@ -178,6 +178,7 @@ let package = Package(
         .target(
             name: "CLua", path: "Sources/CLua",
             linkerSettings: [.linkedLibrary("lua5.1"), .linkedLibrary("lua5.1-cjson")]),
+        .target(name: "CTeddy", path: "Sources/CTeddy", cSettings: [.unsafeFlags(["-O2"])]),
         .systemLibrary(name: "CVectors", path: "Sources/CVectors"),
         .systemLibrary(name: "CCompression", path: "Sources/CCompression"),
         // Needs only libcurl's headers: the library is loaded at run time (docs/decisions/0108).

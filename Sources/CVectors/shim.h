@@ -41,6 +41,16 @@ static inline uint16_t grepvine_lanes_of_magic(const void *start) {
         | (first == 0xfd)));
 }
 
+// Sixteen bytes with their ASCII letters in lower case.
+typedef uint8_t grepvine_vector __attribute__((ext_vector_type(16)));
+static inline grepvine_vector grepvine_lowercased(const void *start) {
+    grepvine_bytes bytes = *(const grepvine_bytes *)start;
+    return bytes | ((grepvine_vector)(bytes - 'A' < 26) & 0x20);
+}
+
+// Starts loading a cache line. The address need not be valid.
+static inline void grepvine_load_soon(const void *address) { __builtin_prefetch(address); }
+
 // The offset of the first `byte` in `count` bytes, or `count`. The C library has wider vectors.
 static inline long grepvine_offset_of(const void *start, uint8_t byte, long count) {
     const char *found = __builtin_memchr(start, byte, count);

@@ -17,6 +17,11 @@ struct CollectionCandidates {
         collectionKeys.insert(owner.collection)
     }
 
+    mutating func formUnion(_ other: CollectionCandidates) {
+        collectionKeys.formUnion(other.collectionKeys)
+        chunks.formUnion(other.chunks)
+    }
+
     /// Returns the root of each of those collections that is in the search's scope, in key order.
     mutating func takeRoots(in scope: SearchScope, _ locator: inout RecordLocator) -> [RecordView] {
         defer { collectionKeys = [] }

@@ -28,7 +28,9 @@ struct DocumentScanner {
     private let countsInPlace: Bool
     /// A fast scanner for bytes that every matching element contains, or nil if collections have to
     /// be decoded first.
-    private var elementPrefilter: RegionPrefilter?
+    private var elementPrefilter: Prefilter?
+    /// The matcher's prefilter, if the search is for values that it can rule out.
+    private(set) var prefilter: Prefilter?
     private var collections = CollectionCandidates()
     private var locator: RecordLocator
     var work = SearchStats()
@@ -53,21 +55,26 @@ struct DocumentScanner {
     private let target: GrepQuery.Target
     private let requiresMatchingLine: Bool
     private let hasFilter: Bool
+    private let isUnfiltered: Bool
     private let maxBytes: UInt64
     private let maxLines: Int
     private var bytesUntilPoll = Self.pollInterval
+    /// The bytes to visit before the scan is interrupted once, to continue on several threads.
+    var bytesUntilLong = Int.max
     /// The first values that were searched, until the matcher has adapted to them.
     private var sample = ByteSample()
-    private var isSampling: Bool
+    private(set) var isSampling: Bool
 
     /// The number of bytes visited between checks of the deadline.
     private static let pollInterval = 128 << 10
     /// The number of bytes after which a search is worth adapting to its data.
-    private static let bytesBeforeAdapting: UInt64 = 64 << 10
+    private static let bytesBeforeAdapting: UInt64 = 512 << 10
 
-    init(_ task: SearchTask) throws(PatternError) {
+    /// - Parameter isHelper: Whether the scanner runs beside that of the search, on another thread.
+    init(_ task: SearchTask, isHelper: Bool = false) throws(PatternError) {
         self.task = task
         scope = SearchScope(task)
+        isUnfiltered = scope.isUnfiltered
         let counter = try HitCounter(task.query, seed: task.hashSeed)
         (order, self.counter) = (MatchOrder(task.query), counter)
         matcher = try LineMatcher(task.query, maxHitBytes: HitList.maxHitBytes)
@@ -83,8 +90,9 @@ struct DocumentScanner {
         seeksChunks = requiresMatchingLine && task.hasCollections && target != .keys
         ignoresEscapedQuotes = matcher.ignoresEscapedQuotes
         elementPrefilter = matcher.elementPrefilter
+        prefilter = ignoresValues || target == .unreadableValues ? nil : matcher.prefilter
         isSampling = !task.query.selectsEveryDocument
-        locator = RecordLocator(task.snapshot)
+        locator = RecordLocator(task.snapshot, copiesDictionaries: isHelper)
         maxBytes = task.maxBytes.map { UInt64(clamping: $0) } ?? .max
         let output = task.query.output
         countsInPlace =
@@ -93,6 +101,26 @@ struct DocumentScanner {
         maxLines =
             output == .lineCounts && !counter.readsValues ? task.query.limitPerDocument ?? .max : 1
     }
+
+    /// The state that a helper takes from the search's scanner.
+    typealias Progress = (seeksChunks: Bool, maxTableBytes: Int)
+
+    var progress: Progress {
+        get { (seeksChunks, maxTableBytes) }
+        set { (seeksChunks, maxTableBytes) = newValue }
+    }
+
+    /// Hands everything but the matches from a helper to the search's scanner.
+    mutating func moveResults(to scanner: inout DocumentScanner) {
+        scanner.work += exchange(&work, with: SearchStats())
+        scanner.savedBytes += exchange(&savedBytes, with: 0)
+        scanner.collections.formUnion(exchange(&collections, with: CollectionCandidates()))
+        if let corruptSegment { scanner.corruptScannedSegment = corruptSegment }
+        counter.table.forEachName(isSorted: false) { scanner.counter.table.add(name: $0, $1) }
+        counter.table.removeAll()
+    }
+
+    var isLong: Bool { mutating get { bytesUntilLong <= 0 } }
 
     /// Returns false once the search has scanned its maximum number of bytes.
     mutating func hasBudgetLeft() -> Bool {
@@ -109,15 +137,18 @@ struct DocumentScanner {
     mutating func isInterrupted(after bytes: Int, _ poll: () -> Bool) -> Bool {
         bytesUntilPoll -= bytes
         guard bytesUntilPoll <= 0 else { return false }
+        let wasShort = !isLong
+        bytesUntilLong -= Self.pollInterval - bytesUntilPoll
         bytesUntilPoll = Self.pollInterval
-        return poll() || isTableFull
+        return poll() || isTableFull || wasShort && isLong
     }
 
     var isTableFull: Bool { mutating get { counter.table.memory > maxTableBytes } }
 
-    /// Returns whether the search covers a live record. The value is not read.
+    /// Returns whether the search covers a live record of its partitions. The value is not read.
     @inline(__always)
     mutating func covers(_ record: RecordView, of segment: borrowing SegmentSnapshot) -> Bool {
+        if isUnfiltered, record.isUncompressedString, !record.expires { return true }
         if segment.isCold, record.isCorruptSentinel { corruptScannedSegment = segment.serial }
         return seeksChunks && record.contentType == .chunk
             ? coversChunk(record) : scope.contains(record)
@@ -131,6 +162,24 @@ struct DocumentScanner {
         guard let key = InternalKey.parseChunk(Array(record.key))?.collection.bytes
         else { return false }
         return key.starts(with: task.query.keyPrefix) && task.query.scope?.contains(key) != false
+    }
+
+    /// The fast path of `inspect`, for a string in memory. Returns true, and counts the
+    /// string as searched, if the prefilter finds nothing in it.
+    @inline(__always)
+    mutating func rulesOut(
+        _ record: RecordView, of segment: borrowing SegmentSnapshot, forms: ValueForms
+    ) -> Bool {
+        guard !segment.isCold, record.isUncompressedString, work.scannedBytes < maxBytes else {
+            return false
+        }
+        let value = UnsafeRawBufferPointer(
+            start: record.start + record.valueStart, count: record.valueLength)
+        guard prefilter?.rulesOut(value, forms: forms) == true else { return false }
+        work.scannedBytes &+= UInt64(truncatingIfNeeded: record.originalSize)
+        work.documents &+= 1
+        if isSampling { learn(from: value) }
+        return true
     }
 
     /// Searches a record that the search covers. The result is meaningless if `hasEnded`.
@@ -216,7 +265,9 @@ struct DocumentScanner {
             if forms == .encoded, countLines(in: slices, of: value) > 0 { return true }
             return slices.contains { matcher.respell(.init(rebasing: value[$0])) != nil }
         }
-        guard forms == .encoded else { return matcher.respell(value) != nil }
+        guard forms == .encoded else {
+            return prefilter?.rulesOut(value, forms: forms) != true && matcher.respell(value) != nil
+        }
         let decoded = DecodedValue(value)
         work.scannedBytes += UInt64(decoded.size)
         bytesUntilPoll -= decoded.failures.isEmpty ? decoded.size : Self.pollInterval
@@ -241,7 +292,7 @@ struct DocumentScanner {
     ) -> MatchedDocument? {
         var offset = 0
         if forms == .plain, let elementPrefilter {
-            guard let candidate = elementPrefilter.next(in: value, from: 0, to: value.count)
+            guard let candidate = elementPrefilter.first(in: value, from: 0, to: value.count)
             else { return nil }
             offset = candidate
         }
@@ -254,10 +305,12 @@ struct DocumentScanner {
     }
 
     /// Samples a value, and lets the matcher choose its literals once enough has been searched.
+    @inline(never)
     private mutating func learn(from value: UnsafeRawBufferPointer) {
         sample.add(value)
         guard work.scannedBytes >= Self.bytesBeforeAdapting, sample.isFull else { return }
         matcher.adapt(to: sample)
+        if prefilter != nil { prefilter = matcher.prefilter }
         (sample, isSampling) = (ByteSample(), false)
     }
 

@@ -6,7 +6,7 @@ import GrepvineStorage
 /// partitions and key range, in key order and one window of them at a time.
 struct IndexScan {
     private let index: TrigramIndexView
-    private let candidates: TrigramPlan.Candidates
+    private var candidates: TrigramPlan.Candidates
     /// The ranges of the document table that are still to be visited, the next one last.
     private var ranges: [Range<Int>]
     /// The offsets outside of which no record has a time that the search covers.
@@ -15,6 +15,8 @@ struct IndexScan {
     private var position = 0
     private var isWindowOpen = false
     private var windowSize: Int
+    /// The candidates that the prefilter has ruled out, less the others; nil after a sweep.
+    private var excessMisses: Int? = 0
 
     private static let maxWindowSize = 256
     /// The first window of a search with a limit, which may need few documents of each segment.
@@ -67,7 +69,14 @@ struct IndexScan {
         _ matches: inout [MatchedDocument], in segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
-        if !isWindowOpen { openWindow(in: segment, scanner.task.partitions) }
+        if !isWindowOpen {
+            if excessMisses ?? 0 > max(Self.maxWindowSize, index.documentCount / 128),
+                !scanner.isSampling
+            {
+                sweep(copy segment, &scanner, poll)
+            }
+            openWindow(in: segment, scanner.task.partitions)
+        }
         while position < window.count {
             prefetch(position + Self.prefetchDistance, in: segment)
             let document = window[position]
@@ -88,6 +97,20 @@ struct IndexScan {
             if scanner.order.isByKey { scanner.order.sort(&matches, poll) }
         }
         return true
+    }
+
+    private mutating func sweep(
+        _ segment: SegmentSnapshot, _ scanner: inout DocumentScanner, _ poll: () -> Bool
+    ) {
+        excessMisses = nil
+        let share = Double(candidates.blocks.count) / Double(index.blockCount)
+        guard !index.hasCompressedValues, let sweep = SegmentSweep(segment, share: share, &scanner)
+        else { return }
+        let before = candidates.blocks.count
+        if !sweep.narrow(&candidates.blocks, of: index, poll) { excessMisses = 0 }
+        // The documents that remain are counted when they are read.
+        let removed = before - candidates.blocks.count
+        scanner.work.scannedBytes += UInt64(index.segmentBytes / index.blockCount * removed)
     }
 
     private mutating func openWindow(
@@ -121,7 +144,7 @@ struct IndexScan {
     }
 
     @inline(__always)
-    private func inspect(
+    private mutating func inspect(
         _ record: RecordView, _ document: IndexedDocument, of segment: borrowing SegmentSnapshot,
         _ scanner: inout DocumentScanner
     ) -> MatchedDocument? {
@@ -131,7 +154,9 @@ struct IndexScan {
             !isEncoded || !candidates.matching.contains(number)
         else {
             scanner.work.candidateBlocks += 1
-            return scanner.inspect(record, of: segment, forms: forms)
+            let isMiss = scanner.rulesOut(record, of: segment, forms: forms)
+            excessMisses? += isMiss ? 1 : -1
+            return isMiss ? nil : scanner.inspect(record, of: segment, forms: forms)
         }
         let slices = candidateSlices(of: number, length: record.valueLength)
         scanner.work.candidateBlocks += UInt64(slices?.count ?? 1)

@@ -2,8 +2,9 @@ import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
 
-/// The scan of a part of a segment without use of an index. It reads every record's header in log
-/// order, and searches only the values in the search's partitions and key range.
+/// The scan of a part of a segment without use of an index. It reads the records in log order, and
+/// searches only the values in the search's partitions and key range. While few of them pass the
+/// prefilter, a `SegmentSweep` skips the others.
 ///
 /// A search with a limit needs only the matches with the lowest keys. Once the scan has enough of
 /// them, it skips the values of higher keys, and makes another pass if they are needed after all.
@@ -20,8 +21,8 @@ struct LogScan {
 
     private static let minWanted = 16
     private static let growthPerPass = 32
-    /// How far ahead of the scan the processor loads headers, in bytes.
-    private static let prefetchDistance = 2 << 10
+    /// A zone is swept if at most this many records of the one before it passed the prefilter.
+    private static let maxPassing = 32
 
     init(_ offsets: Range<Int>, limit: Int?) {
         (self.offsets, offset) = (offsets, offsets.lowerBound)
@@ -35,28 +36,30 @@ struct LogScan {
         _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
         let memo = scanner.decodesValues ? segment.makeMemo() : nil
+        var passing = 0
         while offset < offsets.upperBound {
-            let start = offset
-            segment.prefetch(at: offset + Self.prefetchDistance, lines: 4)
-            let record = segment.record(at: offset)
-            let isLive = !segment.isDead(at: offset) || segment.isCold && record.isCorruptSentinel
-            offset += record.size
-            if record.isCompressed, lowerBound == nil {
-                scanner.savedBytes += record.originalSize - record.size
-            }
-            if isLive, scanner.covers(record, of: segment), isInBounds(record) {
-                // Probing a plain value takes longer than searching it, so the memo keeps the
-                // result. Encoded values are probed every time.
-                let known = memo?[start] ?? 0
-                let forms = known == 0 ? nil : ValueForms(bits: known - 1)
-                let match = scanner.inspect(record, of: segment, forms: forms)
-                if known == 0, let probed = scanner.probedForms.take(), probed != .encoded {
-                    memo?.store(probed.rawValue + 1, at: start)
+            let zone = offset >> ZoneMap.zoneShift
+            let end = min(offsets.upperBound, (zone + 1) << ZoneMap.zoneShift)
+            let isSparse =
+                scanner.scope.isUnfiltered && passing <= Self.maxPassing && upperBound == nil
+            passing = 0
+            if isSparse, let memo, let sweep = SegmentSweep(copy segment, share: 1, &scanner),
+                let valuesEnd = sweep.end(ofZone: zone, memo)
+            {
+                while offset < min(end, valuesEnd) {
+                    let skipped = sweep.nextRecord(from: offset, to: valuesEnd) - offset
+                    offset += skipped
+                    scanner.work.scannedBytes += UInt64(skipped)
+                    guard !scanner.isInterrupted(after: skipped, poll),
+                        visit(
+                            upTo: min(end, offset + 1), &matches, &passing, segment, memo, &scanner,
+                            poll)
+                    else { return false }
                 }
-                if scanner.hasEnded { return false }
-                if let match { add(match, to: &matches, scanner.order, poll) }
             }
-            if scanner.isInterrupted(after: record.originalSize, poll) { return false }
+            guard visit(upTo: end, &matches, &passing, segment, memo, &scanner, poll) else {
+                return false
+            }
         }
         scanner.order.sort(&matches, poll)
         isFinished = upperBound == nil
@@ -65,10 +68,45 @@ struct LogScan {
         return true
     }
 
+    /// Searches the records that start before `end`, and counts those that pass the prefilter.
+    /// Returns false if it was interrupted.
+    private mutating func visit(
+        upTo end: Int, _ matches: inout [MatchedDocument], _ passing: inout Int,
+        _ segment: borrowing SegmentSnapshot, _ memo: RecordMemo?, _ scanner: inout DocumentScanner,
+        _ poll: () -> Bool
+    ) -> Bool {
+        let partitions = scanner.task.partitions
+        while offset < end {
+            let start = offset
+            var saved = 0
+            let next = segment.nextRecord(
+                from: &offset, before: end, in: partitions, savedBytes: &saved)
+            if lowerBound == nil { scanner.savedBytes += saved }
+            if let record = next, scanner.covers(record, of: segment), isInBounds(record) {
+                // Probing a plain value takes longer than searching it, so the memo keeps the
+                // result. Encoded values are probed every time.
+                let position = offset - record.size
+                let known = scanner.decodesValues ? memo?[position] ?? 0 : 1
+                let forms = known == 0 ? nil : ValueForms(bits: known - 1)
+                if forms.map({ scanner.rulesOut(record, of: segment, forms: $0) }) != true {
+                    let match = scanner.inspect(record, of: segment, forms: forms)
+                    if known == 0, let probed = scanner.probedForms.take(), probed != .encoded {
+                        memo?.store(probed.rawValue + 1, at: position)
+                    }
+                    if scanner.hasEnded { return false }
+                    if let match { add(match, to: &matches, scanner.order, poll) }
+                    if known != 0 || match != nil { passing += 1 }
+                }
+            }
+            if scanner.isInterrupted(after: offset - start + saved, poll) { return false }
+        }
+        return true
+    }
+
     @inline(__always)
     private func isInBounds(_ record: RecordView) -> Bool {
-        record.contentType == .chunk
-            || lowerBound?.precedes(record) != false && upperBound.map(record.precedes) != false
+        lowerBound?.precedes(record) != false && upperBound.map(record.precedes) != false
+            || record.contentType == .chunk
     }
 
     private mutating func add(

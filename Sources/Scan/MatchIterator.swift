@@ -21,46 +21,12 @@ struct MatchIterator {
         var offsets: Range<Int>?
     }
 
-    private struct Run {
-        /// The position of the run's segment in the snapshot.
-        let segment: Int
-        var indexScan: IndexScan?
-        var logScan: LogScan?
-        var matches: [MatchedDocument] = []
-        var next = 0
-
-        /// Whether the scan will find no further matches.
-        var isFinished: Bool { indexScan?.isFinished != false && logScan?.isFinished != false }
-
-        /// Replaces the matches that were taken with the next ones. Returns false if interrupted.
-        mutating func advance(
-            in segment: borrowing SegmentSnapshot, _ scanner: inout DocumentScanner,
-            _ poll: () -> Bool
-        ) -> Bool {
-            if next > 0 {
-                matches.removeAll(keepingCapacity: indexScan != nil)
-                next = 0
-            }
-            if let isDone = logScan?.advance(&matches, in: segment, &scanner, poll) {
-                return isDone
-            }
-            // An index lists keys, so an order by time needs all of its candidates.
-            repeat {
-                if indexScan?.advance(&matches, in: segment, &scanner, poll) == false {
-                    return false
-                }
-            } while scanner.order.isByTime && !isFinished
-            if scanner.order.isByTime { scanner.order.sort(&matches, poll) }
-            return true
-        }
-    }
-
     private let plan: TrigramPlan?
     /// Whether the indexes and the query's limit are ignored. The index and the boundaries of
     /// segments depend on the values of all users, so whether a byte budget suffices would
     /// otherwise tell one user about the values of another.
     private let scansInLogOrder: Bool
-    private var runs: [Run] = []
+    private var runs: [MatchRun] = []
     private let order: MatchOrder
     /// The parts for which no run has been created, the lowest rank last.
     private var parts: [Part] = []
@@ -70,6 +36,14 @@ struct MatchIterator {
     private var heap: [(record: RecordView, run: Int)] = []
     /// A root that may match itself is also in the run of roots with a candidate chunk.
     private var returnedRoots: Set<UnsafeRawPointer> = []
+    /// Nil if the search stays on one thread.
+    var parallel: ParallelScan?
+    /// The number of runs that the next parallel round creates, even if they are not needed yet.
+    private var lookahead = 4
+
+    private static let maxLookahead = 512
+    /// About how many matches all runs together find before they are needed.
+    private static let maxReadAhead = 16 << 10
 
     init(_ scanner: borrowing DocumentScanner) throws(PatternError) {
         let task = scanner.task
@@ -133,13 +107,16 @@ struct MatchIterator {
     private mutating func refill(_ scanner: inout DocumentScanner, _ poll: () -> Bool) -> Bool {
         while !scanner.isBudgetExhausted {
             if let run = pending.last {
-                guard advance(run, &scanner, poll) || scanner.isBudgetExhausted else {
-                    return false
-                }
+                let wasShort = !scanner.isLong
+                let isDone = wasShort ? advance(run, &scanner, poll) : advanceMany(&scanner, poll)
+                guard
+                    isDone || scanner.isBudgetExhausted
+                        || wasShort && scanner.isLong && !scanner.hasEnded
+                else { return false }
             } else if scanner.seeksChunks, parts.last?.rank != 0 {
                 var roots = scanner.takeRoots()
                 order.sort(&roots, poll)
-                runs.append(Run(segment: 0, matches: roots))
+                runs.append(MatchRun(segment: 0, matches: roots))
                 insert(runs.count - 1)
             } else if needsPart {
                 open(parts.removeLast(), &scanner)
@@ -159,10 +136,10 @@ struct MatchIterator {
 
     /// Creates the run of a part, if it has one, and the parts of a segment that remain.
     private mutating func open(_ part: Part, _ scanner: inout DocumentScanner) {
-        if heap.isEmpty { runs.removeAll(keepingCapacity: true) }
+        if heap.isEmpty, pending.isEmpty { runs.removeAll(keepingCapacity: true) }
         if let offsets = part.offsets {
             let limit = scansInLogOrder || !order.isByKey ? nil : scanner.task.query.limit
-            return add(Run(segment: part.segment, logScan: LogScan(offsets, limit: limit)))
+            return add(MatchRun(segment: part.segment, logScan: LogScan(offsets, limit: limit)))
         }
         scanner.work.segments += 1
         var zones = zones(of: part.segment, scanner)
@@ -198,31 +175,61 @@ struct MatchIterator {
         guard !scansInLogOrder, let index = segment.index.flatMap(TrigramIndexView.init),
             index.segmentBytes <= segment.tail, index.segmentBytes > offsets.lowerBound
         else { return 0 }
-        let scan = IndexScan(index, of: segment, plan, scanner.task, offsets: offsets)
-        guard !order.isByTime || scan.isSelective else { return 0 }
+        if plan?.rulesOut(index) != true {
+            let scan = IndexScan(index, of: segment, plan, scanner.task, offsets: offsets)
+            guard !order.isByTime || scan.isSelective else { return 0 }
+            add(MatchRun(segment: number, indexScan: scan))
+        }
         scanner.work.indexedBytes += UInt64(index.originalBytes)
         scanner.savedBytes += index.originalBytes - index.segmentBytes
         scanner.work.blocks += UInt64(index.blockCount)
-        add(Run(segment: number, indexScan: scan))
         return index.segmentBytes
     }
 
-    private mutating func add(_ run: consuming Run) {
+    private mutating func add(_ run: consuming MatchRun) {
         pending.append(runs.count)
         runs.append(run)
     }
 
-    /// Scans the last pending run by one step. Returns false if it was interrupted.
+    /// Scans the last pending run to its next match. Returns false if it was interrupted.
     private mutating func advance(
         _ number: Int, _ scanner: inout DocumentScanner, _ poll: () -> Bool
     ) -> Bool {
         let segment = scanner.task.snapshot[runs[number].segment]
         guard runs[number].advance(in: segment, &scanner, poll) else { return false }
-        if !runs[number].matches.isEmpty || runs[number].isFinished {
-            pending.removeLast()
-            insert(number)
-        }
+        pending.removeLast()
+        insert(number)
         return true
+    }
+
+    /// Scans the pending runs in parallel with those that will soon be. Returns false if it was
+    /// interrupted.
+    private mutating func advanceMany(_ scanner: inout DocumentScanner, _ poll: () -> Bool) -> Bool
+    {
+        // In key order, every part is needed for the first match. In another order, parts are
+        // opened only while few have matches left, which bounds the memory.
+        while order.isByKey || pending.count + heap.count < lookahead, let part = parts.popLast() {
+            open(part, &scanner)
+            if poll() { return false }
+        }
+        lookahead = min(2 * lookahead, Self.maxLookahead)
+        let snapshot = scanner.task.snapshot
+        let total = min(scanner.task.query.limit ?? .max, Self.maxReadAhead)
+        let wanted = max(2, total / (pending.count + heap.count))
+        let low = heap.map(\.run).filter {
+            !runs[$0].isFinished && runs[$0].canReadAhead(in: snapshot[runs[$0].segment])
+                && runs[$0].matches.count - runs[$0].next <= wanted / 2
+        }
+        let numbers = (pending + low).sorted {
+            snapshot[runs[$0].segment].tail > snapshot[runs[$1].segment].tail
+        }
+        guard let results = parallel?.advance(&runs, numbers, wanted: wanted, &scanner, poll) else {
+            preconditionFailure("a search without workers has become parallel")
+        }
+        let done = Set(zip(numbers, results).filter(\.1).map(\.0))
+        for run in pending where done.contains(run) { insert(run) }
+        pending.removeAll(where: done.contains)
+        return done.count == numbers.count && !scanner.hasEnded && !scanner.isTableFull
     }
 
     /// Adds a run to the heap, if it has a match left.
@@ -241,6 +248,8 @@ struct MatchIterator {
         let match = runs[run].matches[runs[run].next]
         runs[run].next += 1
         if runs[run].next < runs[run].matches.count {
+            runs[run].matches[min(runs[run].next + 2, runs[run].matches.count - 1)].record
+                .prefetch()
             heap[0].record = runs[run].matches[runs[run].next].record
         } else {
             heap.swapAt(0, heap.count - 1)

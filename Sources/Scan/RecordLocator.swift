@@ -9,6 +9,7 @@ struct RecordLocator {
     private typealias Location = (segment: Int, offset: Int)
 
     private let snapshot: [SegmentSnapshot]
+    private let dictionaries: [ValueDictionary]
     private var indexes: [(segment: Int, view: TrigramIndexView)] = []
     /// The roots and chunks in the bytes that no index covers.
     private var unindexed: [Key: Location] = [:]
@@ -20,11 +21,17 @@ struct RecordLocator {
     /// The serial number of a corrupt segment. When set, a lookup may have failed.
     private(set) var corruptSegment: UInt64?
 
-    init(_ snapshot: [SegmentSnapshot]) { self.snapshot = snapshot }
+    /// - Parameter copiesDictionaries: Whether to avoid contention with another thread's locator.
+    init(_ snapshot: [SegmentSnapshot], copiesDictionaries: Bool = false) {
+        self.snapshot = snapshot
+        let shared = snapshot.first?.dictionaries ?? []
+        dictionaries = copiesDictionaries ? shared.map(ValueDictionary.init(copying:)) : shared
+    }
 
     /// Creates a locator that finds only the given chunks, and reads no headers to do so.
     init(_ snapshot: [SegmentSnapshot], chunks: [Key: RecordLocation]) {
-        (self.snapshot, isPrepared) = (snapshot, true)
+        self.init(snapshot)
+        isPrepared = true
         unindexed = chunks.compactMapValues { location in
             snapshot.indices.lazy.compactMap { number in
                 location.offset(in: snapshot[number]).map { (segment: number, offset: $0) }
@@ -55,7 +62,7 @@ struct RecordLocator {
 
     @inline(never)
     private mutating func decompress(_ record: RecordView) -> RecordView? {
-        if let copy = decompressor.original(of: record, snapshot[0].dictionaries) { return copy }
+        if let copy = decompressor.original(of: record, dictionaries) { return copy }
         let location = RecordLocation(of: record)
         corruptSegment = snapshot.first { location.offset(in: $0) != nil }?.serial
         precondition(corruptSegment != nil, "the record is not in the snapshot")

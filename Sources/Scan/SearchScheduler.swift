@@ -62,6 +62,7 @@ package struct SearchScheduler {
         }
     }
 
+    private let workers: (any SearchWorkers)?
     private var subscribers: [UInt64: Subscriber] = [:]
     private var scans: [UInt64: SharedScan] = [:]
     /// The states of the scans that have started, and of the forked searches. They are stored apart
@@ -81,7 +82,7 @@ package struct SearchScheduler {
     /// The length of one search's turn, and the interval between heartbeats to waiting searches.
     private static let timeSlice = Duration.milliseconds(500)
 
-    package init() {}
+    package init(workers: (any SearchWorkers)? = nil) { self.workers = workers }
 
     /// Whether any search has credit for another batch.
     package var hasWork: Bool { subscribers.values.contains { $0.hasCredit } }
@@ -238,7 +239,7 @@ extension SearchScheduler {
             if let started = scanStates.removeValue(forKey: scanID) {
                 search = started
             } else {
-                search = try SnapshotSearch(scan.task)
+                search = try SnapshotSearch(scan.task, workers: workers)
                 search.limitBatches(
                     to: BatchLimit(maximum: scan.task.maxBatchDocuments).documents,
                     allowance: scan.task.allowance)

@@ -31,7 +31,7 @@ final class SearchScope {
     private let order: GrepQuery.Order
     private let positions: [GrepPosition]
     /// Whether every document in the partitions passes the filters and the positions.
-    private let isUnfiltered: Bool
+    let isUnfiltered: Bool
 
     init(_ task: SearchTask) {
         selector = DocumentSelector(task.query)

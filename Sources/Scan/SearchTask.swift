@@ -20,6 +20,8 @@ package struct SearchTask: Sendable {
     package var maxBytes: Int?
     /// Whether the snapshot may contain collections. If not, the search does not look for them.
     package var hasCollections = true
+    /// The number of partitions that have values in the snapshot. It affects only the speed.
+    package var storedPartitions = Partition.count
     /// For a confirmation, the only documents to search, in key order. Each yields a hit or a
     /// retraction.
     package var newerVersions: [NewerVersion]?

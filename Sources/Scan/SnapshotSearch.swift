@@ -29,7 +29,7 @@ package struct SnapshotSearch {
     /// The number of hits built between checks of the deadline.
     private static let hitsPerPoll = 64
 
-    package init(_ task: SearchTask) throws(PatternError) {
+    package init(_ task: SearchTask, workers: (any SearchWorkers)? = nil) throws(PatternError) {
         self.task = task
         isCounted = task.query.grouping != nil
         // A count resumes after a group, for which it has to scan all documents.
@@ -37,6 +37,10 @@ package struct SnapshotSearch {
         if task.query.sumsAtOwners { scan.after = nil }
         scanner = try DocumentScanner(scan)
         matches = try MatchIterator(scanner)
+        // Whether a byte budget suffices must not depend on the timing of threads.
+        if let workers, task.maxBytes == nil {
+            (matches.parallel, scanner.bytesUntilLong) = (ParallelScan(workers), workers.minBytes)
+        }
     }
 
     /// Returns the next batch, which may be empty. `shouldStop` ends the search early.
@@ -55,6 +59,8 @@ package struct SnapshotSearch {
             (report.isTruncated, report.neededBytes) = (isTruncated, neededBytes)
             report.isBudgetExhausted = scanner.isBudgetExhausted
             scanner.trimBuffers()
+            // A reader of hits may stall. Otherwise the workers keep their compiled patterns.
+            if !report.hits.isEmpty { matches.parallel?.releaseScanners() }
             guard let corruptSegment = scanner.corruptSegment else {
                 return report
             }

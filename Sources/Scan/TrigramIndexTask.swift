@@ -1,5 +1,5 @@
 import GrepvineDistCore
-package import GrepvineSearch
+import GrepvineSearch
 package import GrepvineStorage
 
 /// A request to build the trigram index of one segment. The task is immutable, so any thread may
@@ -16,11 +16,11 @@ package struct TrigramIndexTask: Sendable {
     /// Builds the index by reading the entire segment, unless `shouldStop`
     /// cancels it. The index is stored in a file if `directory` is given.
     package func run(
-        in buffers: IndexBuildBuffers = IndexBuildBuffers(), directory: String? = nil,
+        directory: String? = nil,
         shouldStop: () -> Bool = { false }
     ) -> IndexBuildResult {
         let segment = order.snapshot
-        var builder = SegmentIndexBuilder(segment.bytes, sliceSize: blockSize, in: buffers)
+        var builder = SegmentIndexBuilder(segment.bytes, sliceSize: blockSize)
         let decompressor = RecordDecompressor()
         defer { withExtendedLifetime(decompressor) {} }
         let corruption = IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
@@ -38,13 +38,14 @@ package struct TrigramIndexTask: Sendable {
                 else { return corruption }
                 builder.add(
                     Self.input(record, at: offset, forms: original.valueForms),
-                    isPartial: record.contentType == .chunk || record.contentType.isChunked)
+                    isPartial: record.contentType == .chunk || record.contentType.isChunked,
+                    isCompressed: record.isCompressed)
             }
             offset += record.size
             originalBytes += record.originalSize
             if !record.isCompressed { plainBytes += record.size }
         }
-        var (decodedBytes, isCorrupt) = (0, false)
+        var isCorrupt = false
         func read(at offset: Int) -> RecordView? {
             let record = segment.record(at: offset)
             let original =
@@ -54,16 +55,13 @@ package struct TrigramIndexTask: Sendable {
             return original
         }
         let parts = builder.finish(
-            maxBytes: maxIndexBytes(
-                plain: plainBytes, compressed: originalBytes - plainBytes, decoded: decodedBytes),
-            originalBytes: originalBytes,
-            decode: { offset in
-                guard let record = read(at: offset) else { return ([], true) }
-                let decoded = record.textToIndex()
-                decodedBytes += max(
-                    0, decoded.text.count - (record.holdsElements ? record.size : 0))
-                return decoded
-            }, decompress: { offset in read(at: offset).map { Array($0.value) } ?? [] },
+            maxBytes: {
+                maxIndexBytes(
+                    plain: plainBytes, compressed: originalBytes - plainBytes,
+                    decoded: max(0, $0 - originalBytes))
+            }, originalBytes: originalBytes,
+            decode: { read(at: $0)?.textToIndex() ?? ([], true) },
+            decompress: { offset in read(at: offset).map { Array($0.value) } ?? [] },
             shouldStop: shouldStop)
         // The file may have been damaged during the build.
         if isCorrupt || segment.isCold && !Self.isIntact(segment) { return corruption }
@@ -126,10 +124,7 @@ extension TrigramIndexView {
     /// Opens an index that `TrigramIndexTask` built. Returns nil if the index is malformed.
     init?(_ index: SerializedSearchIndex) {
         guard index.partCount == SegmentIndexParts.count else { return nil }
-        self.init(
-            header: IndexSection(index.part(0)), documents: IndexSection(index.part(1)),
-            slices: IndexSection(index.part(2)), dictionary: IndexSection(index.part(3)),
-            postings: IndexSection(index.part(4)))
+        self.init(sections: { IndexSection(index.part($0)) })
         guard segmentBytes == index.covered else { return nil }
     }
 }

@@ -1,20 +1,21 @@
 import GrepvineDistCore
 
 /// Finds the matching lines of a document with the cheapest strategy that the pattern allows: a
-/// plain literal search, a prefilter whose candidate lines the automaton verifies, or the automaton
-/// alone.
+/// prefilter alone, a prefilter whose candidates the automaton verifies, or the automaton alone.
 struct LineFinder: Sendable {
     /// The search strategy chosen for a pattern.
     enum Strategy {
         case everyLine
-        case literal(LiteralScanner)
+        /// Every candidate is a match of the prefilter's length.
+        case exact(Prefilter)
         case prefiltered(Prefilter)
         case automaton
     }
 
     private(set) var strategy: Strategy
-    /// The prefilters of the pattern, from which `adapt` chooses.
-    private var prefilters: [Prefilter] = []
+    /// The sequences from which `adapt` chooses those of the prefilter.
+    private var choices: [ByteSequences] = []
+    private var alphabet: MatchAlphabet?
     private let endsLinesWithCRLF: Bool
     /// Whether the pattern is empty, and so matches at every offset.
     private let isEmptyPattern: Bool
@@ -30,7 +31,7 @@ struct LineFinder: Sendable {
     private var dfa: LazyDFA?
     private var nfa: BitParallelNFA?
     private var spanFinder: MatchSpanFinder?
-    /// The number of candidates that the prefilter reported in `prefilteredBytes` bytes. A
+    /// The number of false candidates that the prefilter reported in `prefilteredBytes` bytes. A
     /// prefilter that reports most lines only costs time and is bypassed.
     private var candidateLines = 0
     private var prefilteredBytes = 0
@@ -101,25 +102,23 @@ struct LineFinder: Sendable {
         hasNoAssertions = !syntax.hasAssertions
         significantEscapes = SignificantEscapes(syntax)
         automaton = try GlushkovNFA(syntax)
+        let required = RequiredByteSequences(syntax)
         if automaton.matchesEveryLine {
             strategy = .everyLine
-        } else if let literal = syntax.exactLiteral {
-            strategy = .literal(LiteralScanner([literal]))
+        } else if let sequence = required.equivalent {
+            (choices, strategy) = ([sequence], .exact(Prefilter(sequence)))
         } else {
-            prefilters = Prefilter.choices(for: syntax)
-            strategy = prefilters.first.map(Strategy.prefiltered) ?? .automaton
+            (choices, alphabet) = (Prefilter.choices(required, of: syntax), MatchAlphabet(syntax))
+            strategy = choices.first.map { .prefiltered(Prefilter($0)) } ?? .automaton
             dfa = try LazyDFA(automaton)
         }
     }
 
     /// Chooses the prefilter, and the bytes that it probes, by how rare they are in `sample`.
     mutating func adapt(to sample: ByteSample) {
-        if case .literal(let scanner) = strategy {
-            strategy = .literal(LiteralScanner(scanner.literals, for: sample))
-        } else if let prefilter = sample.cheapest(of: prefilters) {
-            strategy = .prefiltered(prefilter.adapted(to: sample))
-            (candidateLines, prefilteredBytes) = (0, 0)
-        }
+        guard let prefilter = sample.bestPrefilter(among: choices) else { return }
+        strategy = dfa == nil ? .exact(prefilter) : .prefiltered(prefilter)
+        (candidateLines, prefilteredBytes) = (0, 0)
     }
 
     /// The result of a search for the next matching line.
@@ -171,7 +170,7 @@ struct LineFinder: Sendable {
         if poller.isStopped { return .none }
         switch strategy {
         case .everyLine: return .match(start)
-        case .literal(let scanner):
+        case .exact(let scanner):
             return unsafe scanner.first(in: bytes, from: start, to: bytes.count).map(Step.match)
                 ?? .none
         case .prefiltered: return unsafe stepByPrefilter(in: bytes, from: start)
@@ -184,7 +183,7 @@ struct LineFinder: Sendable {
     private mutating func stepByPrefilter(in bytes: UnsafeRawBufferPointer, from start: Int) -> Step
     {
         var index = start
-        while candidateLines < 64 || candidateLines * 128 < prefilteredBytes {
+        while candidateLines < 64 || candidateLines * 64 < prefilteredBytes {
             guard case .prefiltered(let prefilter) = strategy,
                 let offset = unsafe prefilter.first(in: bytes, from: index, to: bytes.count)
             else {
@@ -192,9 +191,9 @@ struct LineFinder: Sendable {
                 return .none
             }
             let (isMatch, next) = unsafe verify(around: offset, in: bytes, from: start)
-            candidateLines += 1
             prefilteredBytes += next - index
             if isMatch { return .match(offset) }
+            candidateLines += 1
             guard next < bytes.count, poller.shouldContinue(after: next - index) else {
                 return .none
             }
@@ -210,6 +209,11 @@ struct LineFinder: Sendable {
     private mutating func verify(
         around offset: Int, in bytes: UnsafeRawBufferPointer, from start: Int
     ) -> (isMatch: Bool, next: Int) {
+        if let range = unsafe alphabet?.context(of: offset, in: bytes, start..<bytes.count) {
+            let match = unsafe firstByAutomaton(
+                in: bytes, from: range.lowerBound, to: range.upperBound)
+            return (match != nil, range.upperBound)
+        }
         guard hasNoAssertions, let maxMatchLength else {
             let end = unsafe bytes.lineFeed(from: offset, to: bytes.count)
             let first = unsafe bytes.lineStart(of: offset, from: start)
@@ -220,10 +224,7 @@ struct LineFinder: Sendable {
         let end = unsafe bytes.lineFeed(from: offset, to: last)
         var first = unsafe bytes.lineStart(of: offset, from: max(start, offset - maxMatchLength))
         while first > start, unsafe bytes[first] & 0xc0 == 0x80 { first -= 1 }
-        guard unsafe firstByAutomaton(in: bytes, from: first, to: end) != nil else {
-            return (false, offset + 1)
-        }
-        return (true, unsafe bytes.lineFeed(from: end, to: bytes.count) + 1)
+        return (unsafe firstByAutomaton(in: bytes, from: first, to: end) != nil, offset + 1)
     }
 
     /// Searches with the automaton alone. Small texts, and patterns on which the lazy DFA gave up,
@@ -302,11 +303,11 @@ struct LineFinder: Sendable {
         let hasReturn = unsafe endsLinesWithCRLF && lineEnd > start && bytes[lineEnd - 1] == 13
         let end = hasReturn ? lineEnd - 1 : lineEnd
         spans.removeAll()
-        if case .literal(let scanner) = strategy {
+        if case .exact(let scanner) = strategy {
             var index = start
             while let offset = unsafe scanner.first(in: bytes, from: index, to: end) {
-                spans.append(offset - start..<offset - start + scanner.maxLength)
-                index = offset + scanner.maxLength
+                spans.append(offset - start..<offset - start + scanner.length)
+                index = offset + scanner.length
             }
             return
         }
@@ -316,6 +317,15 @@ struct LineFinder: Sendable {
             return
         }
         if spanFinder == nil { spanFinder = MatchSpanFinder(automaton) }
-        unsafe spanFinder?.find(&spans, in: bytes, from: start, to: end, &poller)
+        guard case .prefiltered(let prefilter) = strategy, let alphabet else {
+            unsafe spanFinder?.find(&spans, in: bytes, start..<end, origin: start, &poller)
+            return
+        }
+        var index = start
+        while !isStopped, let offset = unsafe prefilter.first(in: bytes, from: index, to: end) {
+            let range = unsafe alphabet.context(of: offset, in: bytes, start..<end)
+            unsafe spanFinder?.find(&spans, in: bytes, range, origin: start, &poller)
+            index = range.upperBound
+        }
     }
 }

@@ -5,20 +5,19 @@ package import GrepvineDistCore
 /// The results are exact for a document without a NUL byte. Where a NUL byte can end a line, they
 /// may include a document that `search` then rejects, but never omit one.
 extension LineMatcher {
-    /// The pattern's prefilter, or nil if it has none.
-    package var regionPrefilter: RegionPrefilter? {
+    /// A scanner for bytes that every hit contains, or nil if there are none.
+    package var prefilter: Prefilter? {
         switch finder.strategy {
-        case .literal(let scanner): RegionPrefilter(.literals(scanner))
-        case .prefiltered(let prefilter): RegionPrefilter(prefilter)
+        case .exact(let prefilter), .prefiltered(let prefilter):
+            query.requiresMatchingLine ? prefilter : nil
         case .everyLine, .automaton: nil
         }
     }
 
     /// A scanner for bytes that the stored form of every matching element of a collection contains,
     /// or nil if collections have to be decoded first.
-    package var elementPrefilter: RegionPrefilter? {
-        guard query.requiresMatchingLine, let prefilter = regionPrefilter else { return nil }
-        return prefilter.findsEscapedElements ? prefilter : nil
+    package var elementPrefilter: Prefilter? {
+        prefilter?.findsEscapedElements == true ? prefilter : nil
     }
 
     /// Counts the matching lines in `lines`, which must be complete lines of one document, up to
@@ -51,22 +50,4 @@ extension GrepQuery {
     package var requiresMatchingLine: Bool { !options.inverted && output != .keysWithoutMatch }
 
     var endsLinesAtNUL: Bool { binary == .report || binary == .splitAtNUL }
-}
-
-/// Scans a memory region, such as the stored form of a collection, for the bytes that every match
-/// must contain.
-package struct RegionPrefilter: Sendable {
-    private let prefilter: Prefilter
-    /// Whether the prefilter finds every match in a collection although its elements are escaped.
-    package let findsEscapedElements: Bool
-
-    fileprivate init(_ prefilter: Prefilter) {
-        self.prefilter = prefilter
-        findsEscapedElements = !prefilter.seeksEscapedBytes
-    }
-
-    /// Returns the offset of the leftmost candidate that lies entirely within `start..<end`.
-    package func next(in region: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
-        unsafe prefilter.first(in: region, from: start, to: end)
-    }
 }

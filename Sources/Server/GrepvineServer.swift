@@ -188,8 +188,10 @@ public final class GrepvineServer: @unchecked Sendable {
         hostRequests = Mailbox(capacity: 1024, wakeup: wakeup)
         searchReports = Mailbox(
             capacity: configuration.node.limits.maxConcurrentSearches * 4, wakeup: wakeup)
+        let threads = configuration.grepThreads ?? ProcessLimits.current.grepThreads(nodes: 1) ?? 1
         searchThread = try SearchThread(
-            reports: searchReports, capacity: configuration.node.limits.maxConcurrentSearches)
+            reports: searchReports, capacity: configuration.node.limits.maxConcurrentSearches,
+            pool: threads > 1 ? SearchPool(name: configuration.node.name, count: threads) : nil)
         matchThread = try MatchThread(name: configuration.node.name, wakeup: wakeup)
         indexReports = Mailbox(capacity: IndexThread.capacity, wakeup: wakeup)
         indexThread = try IndexThread(reports: indexReports)

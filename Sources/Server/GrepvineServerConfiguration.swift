@@ -63,6 +63,9 @@ public struct GrepvineServerConfiguration: Sendable {
     /// disconnected. The default is 30 seconds. Idle connections and transfers of at least 1 KiB/s
     /// do not time out.
     public var clientTimeout = Duration.seconds(30)
+    /// The number of threads that one grep may use on this node, from 1 to 64. The default, nil, is
+    /// the number of available CPUs, at most 8, and leaves one CPU of a cgroup's quota unused.
+    public var grepThreads: Int?
     /// The value of `--join-id`. A node that has left does not join again under the same value.
     package var joinID: String?
     /// Whether the node's name was derived from the host name because none was configured.

@@ -9,6 +9,7 @@ extension ServerConfiguration {
     package static let memoryRange = (16 << 20)...(1 << 46)
     package static let clientMemoryRange = (32 << 20)...(1 << 46)
     package static let grepsRange = 1...10_000
+    package static let grepThreadsRange = 1...64
     package static let connectionsRange = 1...1_000_000
     package static let clientTimeoutRange = Duration.milliseconds(100)...(.seconds(3600))
     package static let journalMemoryRange = (1 << 16)...(4 << 30)
@@ -116,6 +117,7 @@ extension ServerConfiguration {
         try check(
             "node.rebalance.autoRemoveAfter", rebalance.autoRemoveAfter,
             ClusterSetting.removalDelayRange)
+        try check("grepThreads", grepThreads, Self.grepThreadsRange)
         try check("maxConnections", maxConnections, Self.connectionsRange)
         try check(
             "node.limits.maxJournalMemory", node.limits.maxJournalMemory, Self.journalMemoryRange)

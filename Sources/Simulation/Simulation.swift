@@ -137,6 +137,7 @@ extension Simulator {
         if plan.fullMemory != nil, plan.topologyScript != nil {
             count("run with full memory and topology changes")
         }
+        if plan.hasSearchWorkers { count("run with search workers") }
         if plan.hasCompression { count("run with compression") }
         if plan.bandwidth != nil { count("run with slow links") }
         if !plan.allowsFastPath { count("run without fast path") }

@@ -55,3 +55,10 @@ struct PartitionCounters {
         }
     }
 }
+
+extension RecordStore {
+    /// The number of partitions that have a value.
+    package var occupiedPartitionCount: Int {
+        (0..<Partition.count).count { partitions[$0].values > 0 }
+    }
+}

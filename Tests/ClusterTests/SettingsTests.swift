@@ -50,7 +50,7 @@ extension ClusterTests {
                 ("grep.index", "off", .flag), ("grep.maxBytes", "3g", .environment),
                 ("tracking.memory", "3m", .flag), ("journal.memory", "2m", .file),
                 ("journal.retention", "9m", .environment), ("client.memory", "96m", .flag),
-                ("script.timeLimit", "2s", .flag),
+                ("script.timeLimit", "2s", .flag), ("grep.threads", "9", .file),
                 ("grep.maxConcurrent", "9", .file), ("cluster", "orchard", .flag),
                 ("seeds", "127.0.0.2:\(ports[0]),127.0.0.2:\(ports[3])", .environment),
                 ("expect", "1", .file), ("replicas", "2", .flag), ("replace", "plum", .flag),

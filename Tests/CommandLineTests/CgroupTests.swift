@@ -3,7 +3,7 @@ import Testing
 @testable import GrepvineTools
 @testable import grepvine
 
-@Suite("The default memory limit in a container")
+@Suite("The default limits in a container")
 struct CgroupTests {
     private static let version2 = [
         "/proc/self/mountinfo": "30 25 0:26 / /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n",
@@ -50,6 +50,30 @@ struct CgroupTests {
         let files = Self.version1(limit: mebibytes << 20)
         try values.followCgroupLimit(on: ToolRun.console(files: files))
         #expect((values.optionalText("client-memory") ?? "unset") == expected)
+    }
+
+    @Test("the default of --grep-threads follows the affinity mask and the lowest CPU quota")
+    func grepThreads() throws {
+        func threads(_ files: [String: String], _ arguments: [String] = []) throws -> String {
+            var values = try ToolRun.values("serve", arguments).values
+            try values.followCgroupLimit(on: ToolRun.console(files: files))
+            return values.text("grep-threads")
+        }
+        var files = Self.version2
+        files["/proc/self/status"] = "Cpus_allowed:\t3,000000f0\nCpus_allowed_list:\t4-7,32-33\n"
+        files["/sys/fs/cgroup/pods/a/cpu.max"] = "max 100000\n"
+        #expect(try threads(files, ["--max-memory", "1g"]) == "6")
+        #expect(try threads(files, ["--cores", "3"]) == "2")
+        files["/sys/fs/cgroup/pods/cpu.max"] = "450000 100000\n"
+        #expect(try threads(files) == "3")
+        #expect(try threads(files, ["--grep-threads", "12"]) == "12")
+        files["/proc/self/mountinfo"] = "40 36 0:36 / /cpu ro - cgroup cgroup rw,cpu,cpuacct\n"
+        files["/proc/self/cgroup"] = "5:cpu,cpuacct:/\n"
+        files["/cpu/cpu.cfs_period_us"] = "50000\n"
+        files["/cpu/cpu.cfs_quota_us"] = "-1\n"
+        #expect(try threads(files) == "6")
+        files["/cpu/cpu.cfs_quota_us"] = "250000\n"
+        #expect(try threads(files) == "4")
     }
 
     @Test("the nodes of one process share the container's memory, with at least 16m each")

@@ -13,7 +13,7 @@ struct ServeTests {
     private static let all: [String] =
         [
             "--name", "x", "--cores", "2", "--grep-index", "off", "--grep-max-bytes", "5m",
-            "--client-memory", "96m",
+            "--client-memory", "96m", "--grep-threads", "5",
             "--tracking-memory", "3m", "--journal-memory", "2m", "--journal-retention", "90s",
             "--script-time-limit", "2s",
             "--grep-max-concurrent", "7", "--compression", "all", "--listen", "127.0.0.2",
@@ -68,6 +68,7 @@ struct ServeTests {
         #expect(server.dataDirectory == "/d")
         #expect(server.fsync == .always && server.node.startsInRecovery)
         #expect(server.maxConnections == 9)
+        #expect(server.grepThreads == 5)
         #expect(!server.node.rebalance.autoJoin)
         #expect(server.node.rebalance.autoRemoveAfter == .seconds(600))
         #expect(server.node.rebalance.bandwidth == 5 << 20)

@@ -22,7 +22,7 @@ enum ImportGraph {
         "JSON": core,
         "Documents": json.union(["CVectors"]),
         "Compression": ["CCompression", "CZlib", "Synchronization"],
-        "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors"]),
+        "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"]),
         "Storage": core.union(system).union(["GrepvineCompression"]),
         "Transport": json.union(["Synchronization", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"]),
         // Foundation is used only for JSON.

@@ -81,7 +81,8 @@ struct HostilePatternTests {
             default: letters.randomElement(using: &random) ?? 97
             }
         }
-        let query = GrepQuery("[a-q][^u-z]{13}x")
+        // A space is too common for a prefilter, so the automaton reads everything.
+        let query = GrepQuery("[a-q][^u-z]{13}[x ]")
         var matcher = try LineMatcher(query)
         let found = matcher.found(in: document)
         #expect(matcher.work.hasGivenUp)
@@ -131,7 +132,7 @@ struct HostilePatternTests {
     @Test(
         "a search can be cancelled in the middle of a document",
         arguments: ["counts", "lines", "matches"],
-        ["(x?y?z?){80}7|[a-q].{200}7", ".*z|a", "[a-q][^u-z]{13}x", "\\w+\\d"])
+        ["(x?y?z?){80}[0-9]|[a-q].{200}[0-9]", ".*z|a", "[a-q][^u-z]{13}x", "\\w+\\d"])
     func stops(output: String, pattern: String) throws {
         var random = SeededGenerator(seed: 3)
         let letters = Array("abcdefghijklmnopqrstuvwxyz  \n".utf8)
@@ -205,7 +206,7 @@ extension MatchSpanFinder {
         _ poller: inout CancellationPoller
     ) -> [Range<Int>] {
         var (packed, ranges) = (PackedMatches(), [Range<Int>]())
-        find(&packed, in: bytes, from: start, to: end, &poller)
+        find(&packed, in: bytes, start..<end, origin: start, &poller)
         packed.forEachRange { ranges.append($0) }
         return ranges
     }

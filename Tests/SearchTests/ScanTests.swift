@@ -5,6 +5,10 @@ import Testing
 
 /// Tests the prefilters that run before the automaton, and the automaton on large documents.
 struct ScanTests {
+    private static func prefilter(for syntax: RegexAST) -> Prefilter? {
+        Prefilter.choices(RequiredByteSequences(syntax), of: syntax).first.map { Prefilter($0) }
+    }
+
     @Test(
         "a pattern without a literal is prefiltered by a sequence of byte classes",
         arguments: [
@@ -14,13 +18,13 @@ struct ScanTests {
         ])
     func byteSequences(_ pattern: String, _ hasScanner: Bool) throws {
         let syntax = try PatternParser.syntax(of: GrepQuery(pattern))
-        #expect((ByteSequenceScanner(RequiredByteSequence(syntax).best) != nil) == hasScanner)
+        #expect((Self.prefilter(for: syntax) != nil) == hasScanner)
     }
 
     @Test("a byte sequence is found at every offset for lengths around the SIMD block size")
     func everyOffset() throws {
         let syntax = try PatternParser.syntax(of: GrepQuery("[0-9]{3}-[0-9]{4}"))
-        let scanner = try #require(ByteSequenceScanner(RequiredByteSequence(syntax).best))
+        let scanner = try #require(Self.prefilter(for: syntax))
         let wanted = Array("555-0199".utf8)
         for length in [8, 9, 15, 16, 17, 31, 32, 33, 47, 48, 64, 100] {
             for offset in 0...length - wanted.count {
@@ -36,22 +40,17 @@ struct ScanTests {
         }
     }
 
-    @Test("a two-range byte set covers its bytes with as few extra bytes as possible")
-    func covering() throws {
-        var random = SeededGenerator(seed: 4)
-        for _ in 0..<200 {
-            let count = Int.random(in: 1...6, using: &random)
-            let bytes = (0..<count).map { _ in UInt8.random(in: .min ... .max, using: &random) }
-            let set = try #require(ByteSet(covering: bytes))
-            #expect(bytes.allSatisfy(set.contains))
-            // The set excludes the widest gap and includes all others.
-            let sorted = Set(bytes).sorted()
-            let gaps = zip(sorted, sorted.dropFirst()).map { Int($1) - Int($0) - 1 }
-            let held = (0...255).count { set.contains(UInt8($0)) }
-            #expect(
-                held == sorted.count + gaps.reduce(0, +) - (gaps.max() ?? 0))
+    @Test("the byte sets of a class have exactly the bytes of its encodings", arguments: 1...4)
+    func covering(length: Int) {
+        let ranges: [ClosedRange<UInt32>] = [
+            0x41...0x43, 0x7e...0xc1, 0x7fe...0x802, 0xfffe...0x1_0041,
+        ]
+        var expected = [ByteSet](repeating: ByteSet(), count: length)
+        for value in ranges.joined() {
+            guard let scalar = Unicode.Scalar(value), UTF8.width(scalar) == length else { continue }
+            for (offset, byte) in String(scalar).utf8.enumerated() { expected[offset].insert(byte) }
         }
-        #expect(ByteSet(covering: []) == nil)
+        #expect(ByteSet.covering(ScalarSet(ranges), length: length) == expected)
     }
 
     @Test(
@@ -63,7 +62,7 @@ struct ScanTests {
         ])
     func wideByteSequences(_ pattern: String, _ match: String) throws {
         let syntax = try PatternParser.syntax(of: GrepQuery(pattern))
-        let scanner = try #require(ByteSequenceScanner(RequiredByteSequence(syntax).best))
+        let scanner = try #require(Self.prefilter(for: syntax))
         let bytes = Array(match.utf8)
         for offset in 0...50 {
             var text = [UInt8](repeating: 46, count: 80)

@@ -9,6 +9,7 @@ extension GrepCoordinator {
     /// Assigns the partitions to live owners and opens a search on each.
     mutating func search(
         _ partitions: PartitionSet, after: GrepPosition?, onAllOwners: Bool = false,
+        prefersLocal: Bool = false,
         attempts: FailedSearchAttempts = FailedSearchAttempts(),
         because reason: GrepSummary.IncompleteReason = .unreachable, for id: UInt64,
         _ context: inout NodeContext, _ replica: borrowing LocalReplica
@@ -18,7 +19,8 @@ extension GrepCoordinator {
                 assignQuorums(partitions, of: stream, excluding: attempts.all, context, replica)
             } else {
                 assign(
-                    partitions, toAllOwners: onAllOwners, excluding: attempts.all, context, replica)
+                    partitions, toAllOwners: onAllOwners, prefersLocal: prefersLocal,
+                    excluding: attempts.all, context, replica)
             }
         if attempts.stale.isEmpty {
             streams[id]?.markMissing(missing, reason)
@@ -31,13 +33,15 @@ extension GrepCoordinator {
     /// Picks a live owner for each partition, preferring responsive ones. Also returns the
     /// partitions for which no owner is left.
     func assign(
-        _ partitions: PartitionSet, toAllOwners: Bool = false, excluding: [NodeID],
+        _ partitions: PartitionSet, toAllOwners: Bool = false, prefersLocal: Bool = false,
+        excluding: [NodeID],
         _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
     ) -> (parts: [NodeID: PartitionSet], missing: PartitionSet) {
         guard let topology = context.topology else { return ([:], partitions) }
         let elements = partitions.elements
         var owners = OwnerRanking(
             topology, for: elements, excluding: excluding, hedging, context, replica)
+        if prefersLocal { owners.preferLocal() }
         var missing = PartitionSet()
         for partition in elements
         where !owners.assign(partition, count: toAllOwners ? nil : 1, isAlone: true) {

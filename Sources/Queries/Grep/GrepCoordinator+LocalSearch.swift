@@ -67,6 +67,7 @@ extension GrepCoordinator {
             timeout: budget, maxBytes: maxBytes(for: query, context),
             maxBatchDocuments: context.limits.searchBatchSize)
         task.hasCollections = replica.store.collections.count > 0
+        task.storedPartitions = replica.store.occupiedPartitionCount
         task.newerVersions = newer
         (task.allowance, task.hashSeed) = (message.allowance, replica.store.configuration.seed)
         context.effects.append(.search(task))
@@ -113,7 +114,7 @@ extension GrepCoordinator {
     }
 
     /// The lower of the query's and this node's limit on scanned bytes; nil if neither has one.
-    private func maxBytes(for query: GrepQuery, _ context: borrowing NodeContext) -> Int? {
+    func maxBytes(for query: GrepQuery, _ context: borrowing NodeContext) -> Int? {
         guard let nodeLimit = context.limits.maxSearchBytes else { return query.maxBytes }
         return min(query.maxBytes ?? nodeLimit, nodeLimit)
     }

@@ -22,8 +22,9 @@ extension GrepCoordinator {
         } catch {
             return context.reply(.failure(error), to: request)
         }
+        let hasPrefilter: Bool
         do throws(PatternError) {
-            _ = try LineMatcher(query)
+            hasPrefilter = try LineMatcher(query).prefilter != nil
             if case .jsonPath(let path) = query.grouping { _ = try JSONExtractor(path) }
         } catch {
             return context.reply(.failure(Failure(.badPattern, error.description)), to: request)
@@ -47,9 +48,16 @@ extension GrepCoordinator {
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         streams[id] = stream
+        // A scan that only memory limits takes as long for a third of a node's partitions as for
+        // all of them, so dividing it would multiply the work (design decision 0139).
+        let prefersLocal =
+            !context.configuration.indexesForGrep && hasPrefilter && query.grouping == nil
+            && !query.filter.examinesContent && maxBytes(for: query, context) == nil
+            && query.target == .values && start == nil && DocumentSelector(query).admitsAllDocuments
+            && replica.store.holdsValuesInPlace
         search(
             query.partitions ?? PartitionSet(Partition.all), after: nil,
-            onAllOwners: query.options.searchesAllOwners,
+            onAllOwners: query.options.searchesAllOwners, prefersLocal: prefersLocal,
             for: id, &context, replica)
         scheduleTimer(id, &context)
         pump(id, &context, replica)

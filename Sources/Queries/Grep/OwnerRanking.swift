@@ -5,12 +5,12 @@ import GrepvineReplication
 /// the assignment of all partitions costs a few comparisons for each.
 struct OwnerRanking {
     /// How suitable a member is, best first.
-    enum Rank: Comparable {
-        case responsiveInZone, responsive, unresponsive, unavailable
+    enum Rank: Int {
+        case preferred, responsiveInZone, responsive, unresponsive, unavailable
     }
 
     private let topology: Topology
-    private let ranks: [Rank]
+    private var ranks: [Rank]
     /// This node's index in the topology, and the partitions that it cannot search.
     private let local: Int?
     private let unavailableLocally: PartitionSet
@@ -44,6 +44,11 @@ struct OwnerRanking {
         parts = Array(repeating: PartitionSet(), count: ranks.count)
     }
 
+    /// Makes this node the first choice for its partitions, unless it is slow.
+    mutating func preferLocal() {
+        if let local, ranks[local] == .responsiveInZone { ranks[local] = .preferred }
+    }
+
     /// The partitions of each member that was assigned any.
     var assignments: [NodeID: PartitionSet] {
         Dictionary(
@@ -65,14 +70,14 @@ struct OwnerRanking {
         let available = owners.count { rank(at: $0, for: partition, except: taken) != .unavailable }
         guard available >= count ?? 1 else { return false }
         var needed = count ?? available
-        var wanted = Rank.responsiveInZone
+        var wanted: Rank = local.map { ranks[$0] } == .preferred ? .preferred : .responsiveInZone
         while needed > 0 {
             for position in owners
             where needed > 0 && rank(at: position, for: partition, except: taken) == wanted {
                 parts[Int(topology.owners.indexes[position])].insert(partition)
                 needed -= 1
             }
-            wanted = wanted == .responsiveInZone ? .responsive : .unresponsive
+            wanted = Rank(rawValue: wanted.rawValue + 1) ?? .unavailable
         }
         return true
     }

@@ -104,7 +104,7 @@ final class FollowedQuery {
             candidates = Set(
                 chunks.keys.filter { key in
                     guard !matcher.pollStop(), let chunk = locator.find(key) else { return false }
-                    return prefilter.next(in: chunk.value, from: 0, to: chunk.valueLength) != nil
+                    return prefilter.first(in: chunk.value, from: 0, to: chunk.valueLength) != nil
                         || query.decodesValues && chunk.valueForms != .plain
                 })
         }

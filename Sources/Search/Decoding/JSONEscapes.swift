@@ -71,7 +71,7 @@ package enum JSONEscapes {
         }
     }
 
-    /// Calls `body` with excerpts of those spellings that have every trigram that `text` lacks.
+    /// Calls `body` with excerpts of those spellings that have every `Gram` that `text` lacks.
     static func forEachExcerpt(
         of text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
     ) {
@@ -117,15 +117,15 @@ package enum JSONEscapes {
         return output
     }
 
-    /// Appends the text between two escapes. Abridged, it keeps two scalars at each end.
+    /// Appends the text between two escapes. Abridged, it keeps seven scalars at each end.
     private static func append(
         _ text: UnsafeRawBufferPointer, to output: inout [UInt8], _ isAbridged: Bool
     ) {
-        guard isAbridged, text.count > 16 else { return unsafe output.append(raw: text) }
+        guard isAbridged, text.count > 56 else { return unsafe output.append(raw: text) }
         var (head, tail) = (0, text.count)
-        for _ in 0..<2 {
-            repeat { head += 1 } while unsafe head < 8 && text[head] & 0xc0 == 0x80
-            repeat { tail -= 1 } while unsafe tail > text.count - 8 && text[tail] & 0xc0 == 0x80
+        for _ in 1..<Gram.longLength {
+            repeat { head += 1 } while unsafe head < 28 && text[head] & 0xc0 == 0x80
+            repeat { tail -= 1 } while unsafe tail > text.count - 28 && text[tail] & 0xc0 == 0x80
         }
         unsafe output.append(raw: text.part(0..<head))
         output.append(10)

@@ -41,6 +41,8 @@ extension LineMatcher {
             }
             let end = unsafe text.lineFeed(from: start, to: text.count)
             let line = unsafe text.part(start..<end)
+            start = end + 1
+            if expansions.isEmpty, unsafe hasMatchingLine(line) { continue }
             var spelling = unsafe unescapedMatch(line)
             for (index, expansion) in expansions.enumerated() {
                 unsafe expansion.bytes.withUnsafeBytes {
@@ -57,12 +59,11 @@ extension LineMatcher {
                 }
             }
             if let spelling, unsafe !hasMatchingLine(line) {
-                unsafe result.bytes.append(raw: text.part(copied..<start))
+                unsafe result.bytes.append(raw: text.part(copied..<end - line.count))
                 result.bytes += spelling.bytes
                 result.encodings.formUnion(spelling.encodings)
                 copied = end
             }
-            start = end + 1
         }
         guard copied > 0 else { return nil }
         unsafe result.bytes.append(raw: text.part(copied..<text.count))

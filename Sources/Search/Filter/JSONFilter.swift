@@ -34,8 +34,6 @@ package struct JSONFilter: Sendable {
 
     /// The maximum number of predicates.
     package static let maxPaths = 16
-    /// The length to which a string is cut for the prefilter, which bounds the work per offset.
-    private static let maxPrefilterLength = 32
 
     /// Creates the filter without predicates, which any document passes, JSON or not.
     init() { (expression, paths, searches) = (nil, [], []) }
@@ -56,7 +54,7 @@ package struct JSONFilter: Sendable {
                 matcher = JSONPathMatcher()
             }
         }
-        prefilter = scannableStrings.first.map(Self.prefilter)
+        prefilter = scannableStrings.first.map { Prefilter($0) }
     }
 
     /// Sets the `branches` of an expression's paths, and returns its first path.
@@ -71,18 +69,13 @@ package struct JSONFilter: Sendable {
         }
     }
 
-    private var scannableStrings: [[[UInt8]]] {
-        requiredStrings.filter { $0.count <= LiteralScanner.maxLiterals }
-    }
-
-    private static func prefilter(for clause: [[UInt8]]) -> Prefilter {
-        .literals(LiteralScanner(clause.map { Literal(Array($0.prefix(maxPrefilterLength))) }))
+    private var scannableStrings: [ByteSequences] {
+        requiredStrings.prefix(8).map { ByteSequences(literals: $0.map(Literal.init)) }
     }
 
     /// Scans for the required string that is rarest in `sample`.
     mutating func adapt(to sample: ByteSample) {
-        prefilter = sample.cheapest(of: scannableStrings.prefix(8).map(Self.prefilter))?
-            .adapted(to: sample)
+        prefilter = sample.bestPrefilter(among: scannableStrings)
     }
 
     /// Returns whether the expression holds. Returns false if the document is not a single valid

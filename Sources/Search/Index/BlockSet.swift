@@ -2,12 +2,15 @@
 package struct BlockSet: Hashable, Sendable {
     /// The number of blocks in the segment.
     package let blockCount: Int
+    /// The bits, padded with zeros to a multiple of `lineBytes`.
     var words: [UInt64]
+
+    static let lineBytes = 64
 
     /// Creates the set of the blocks in `ranges`, which must be below `blockCount`.
     package init(blockCount: Int, _ ranges: [Range<Int>] = []) {
         self.blockCount = blockCount
-        words = Array(repeating: 0, count: (blockCount + 63) / 64)
+        words = Array(repeating: 0, count: (blockCount + 511) / 512 * 8)
         for range in ranges { insert(range) }
     }
 
@@ -34,7 +37,7 @@ package struct BlockSet: Hashable, Sendable {
         return nil
     }
 
-    mutating func insert(_ block: Int) { words[block >> 6] |= 1 << UInt64(block & 63) }
+    package mutating func insert(_ block: Int) { words[block >> 6] |= 1 << UInt64(block & 63) }
 
     mutating func insert(_ range: Range<Int>) {
         var block = range.lowerBound
@@ -52,10 +55,33 @@ package struct BlockSet: Hashable, Sendable {
     }
 
     mutating func formUnion(_ other: BlockSet) {
+        var words = words.mutableSpan
         for index in words.indices { words[index] |= other.words[index] }
     }
 
     mutating func formIntersection(_ other: BlockSet) {
+        var words = words.mutableSpan
         for index in words.indices { words[index] &= other.words[index] }
+    }
+
+    /// Keeps the blocks of a row, of which only the cache lines with a member are read. A row that
+    /// is not within `rows` is corrupt, and removes nothing.
+    mutating func formIntersection(_ row: SignatureLayout.Row, of rows: IndexSection) {
+        guard row.start + 8 * words.count <= rows.count else { return }
+        let low = UInt64(0xff >> row.rotation) &* 0x0101_0101_0101_0101
+        let (source, right, left) = unsafe (
+            rows.bytes.address(row.start), row.rotation, 8 - row.rotation
+        )
+        unsafe words.withUnsafeMutableBufferPointer { words in
+            for line in stride(from: 0, to: words.count, by: 8)
+            where (0..<8).reduce(0, { unsafe $0 | words[line &+ $1] }) != 0 {
+                for index in line..<line &+ 8 {
+                    let bits = unsafe source.loadUnaligned(
+                        fromByteOffset: index &* 8, as: UInt64.self)
+                    unsafe words[index] &=
+                        (bits &>> right & low | bits &<< left & ~low).littleEndian
+                }
+            }
+        }
     }
 }

@@ -1,80 +1,65 @@
-/// The evaluation of a `TrigramPlan` in one index. Each method narrows a set of blocks, and throws
-/// if the index is corrupt.
+/// The evaluation of a `TrigramPlan` in one index. Each method narrows a set of blocks.
 struct CandidateFilter {
     struct CorruptIndex: Error {}
 
     private let index: TrigramIndexView
 
-    /// The number of lists that are looked up together. They are read shortest first, so that the
-    /// trigrams that are rare in this segment decide. Most segments need no second group.
-    private static let groupSize = 8
-    /// Alternatives with at most this many trigrams in total are always looked up.
-    private static let cheapListCount = 32
+    /// The number of alternatives that are always looked up, and by which further ones are judged.
+    private static let firstAlternatives = 4
     /// Estimated costs, as the number of bytes that could be scanned in the same time: to look up a
-    /// list, to intersect one of its words, and to start on a candidate.
-    private static let (lookupCost, wordCost, candidateCost) = (1500, 12, 256)
+    /// gram, to intersect one word of a row, and to start on a candidate.
+    private static let (lookupCost, wordCost, candidateCost) = (500, 8, 256)
 
     init(_ index: TrigramIndexView) { self.index = index }
 
-    /// Keeps the blocks that may contain all of `trigrams`, and drops the unindexed ones.
-    func keep(_ trigrams: [Trigram], in set: inout BlockSet) throws(CorruptIndex) {
-        for start in stride(from: 0, to: trigrams.count, by: Self.groupSize) where !set.isEmpty {
-            try keep(group: trigrams[start...].prefix(Self.groupSize), in: &set)
+    /// Keeps the blocks that may contain all of `grams`.
+    func keep(_ grams: [Gram], in set: inout BlockSet) {
+        guard grams.allSatisfy(index.mayContain) else {
+            set = BlockSet(blockCount: set.blockCount)
+            return
         }
-    }
-
-    private func keep(group trigrams: ArraySlice<Trigram>, in set: inout BlockSet)
-        throws(CorruptIndex)
-    {
-        var lists: [PostingList] = []
-        for trigram in trigrams {
-            guard let list = index.list(of: trigram) else { throw CorruptIndex() }
-            guard list.encoding != .everyBlock else { continue }
-            if list.range.isEmpty, trigram.isPrintable {
-                set = BlockSet(blockCount: set.blockCount)
-                return
-            }
-            lists.append(list)
-        }
-        lists.sort { $0.range.count < $1.range.count }
-        var binary: BlockSet?
-        for list in lists {
-            if !list.trigram.isPrintable, binary == nil {
-                binary = try blocks(with: .binaryMarker, among: set)
-            }
-            var kept = list.trigram.isPrintable ? nil : binary
-            kept?.formIntersection(set)
-            guard list.intersect(&set, index.postings) else { throw CorruptIndex() }
-            if let kept { set.formUnion(kept) }
+        for gram in grams where !gram.isLong {
+            index.keep(gram, in: &set)
             if set.isEmpty { return }
         }
     }
 
-    /// Keeps the blocks that may contain all trigrams of one of the alternatives, unless reading
-    /// their lists would take longer than it can save.
-    func keep(anyOf alternatives: [[Trigram]], in set: inout BlockSet) throws(CorruptIndex) {
-        let listCount = alternatives.reduce(0) { $0 + min($1.count, 2 * Self.groupSize) }
-        if listCount > Self.cheapListCount {
-            let blockBytes = index.originalBytes / max(1, index.blockCount) + Self.candidateCost
-            let cost = listCount * (Self.lookupCost + Self.wordCost * set.words.count)
-            guard cost < set.count * blockBytes / 2 else { return }
-        }
+    /// Keeps the blocks that may contain all grams of one of the alternatives, unless reading their
+    /// rows would take longer than it can save.
+    func keep(anyOf all: [[Gram]], in set: inout BlockSet) {
+        let alternatives = all.filter { $0.allSatisfy(index.mayContain) }
         var union = BlockSet(blockCount: set.blockCount)
-        for trigrams in alternatives {
+        for (number, grams) in alternatives.enumerated() {
+            if number == Self.firstAlternatives,
+                !isWorthReading(alternatives[number...], found: union.count, among: set)
+            {
+                return
+            }
             var blocks = set
-            try keep(trigrams, in: &blocks)
+            keep(grams, in: &blocks)
             union.formUnion(blocks)
         }
         set = union
     }
 
-    /// Returns the members of `set` that have a marker.
-    func blocks(with marker: Trigram, among set: BlockSet) throws(CorruptIndex) -> BlockSet {
-        guard let list = index.list(of: marker) else { throw CorruptIndex() }
-        guard !list.range.isEmpty else { return BlockSet(blockCount: set.blockCount) }
-        var marked = set
-        guard list.intersect(&marked, index.postings) else { throw CorruptIndex() }
-        return marked
+    /// Assumes that the rest of the alternatives admit blocks at the rate of the first ones.
+    private func isWorthReading(_ rest: ArraySlice<[Gram]>, found: Int, among set: BlockSet) -> Bool
+    {
+        let ruledOut = set.count - found - found * rest.count / (2 * Self.firstAlternatives)
+        let blockBytes = index.originalBytes / max(1, index.blockCount) + Self.candidateCost
+        let gramCost = Self.lookupCost + Self.wordCost * set.words.count * index.layout.hashCount
+        return rest.reduce(0) { $0 + min($1.count, 12) } * gramCost < ruledOut * blockBytes
+    }
+
+    /// Returns the members of `set` whose numbers are in a section.
+    func blocks(in list: IndexSection, among set: BlockSet) throws(CorruptIndex) -> BlockSet {
+        var listed = BlockSet(blockCount: set.blockCount)
+        for entry in 0..<list.count / 4 {
+            let block = Int(list.uint32(4 * entry))
+            guard block < set.blockCount else { throw CorruptIndex() }
+            if set.contains(block) { listed.insert(block) }
+        }
+        return listed
     }
 
     /// Adds the document of each slice in `set`.

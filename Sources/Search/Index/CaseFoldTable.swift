@@ -9,8 +9,8 @@
 struct CaseFoldTable: Sendable {
     static let shared = CaseFoldTable()
 
-    /// The folded value of each byte. Bytes above 0x7f map to themselves.
-    let ascii: [UInt8]
+    /// The folded value of each byte on its own; zero if that is not printable ASCII.
+    let bytes: [UInt8]
     /// A hash of the table, stored in each index. An index built with another Unicode version must
     /// not be used.
     let digest: UInt32
@@ -46,8 +46,8 @@ struct CaseFoldTable: Sendable {
         self.pages = pages
         self.pageOfBlock = pageOfBlock
         self.digest = digest
-        ascii = (0...255).map { (byte: UInt8) -> UInt8 in
-            if byte == 0 { return 10 }
+        bytes = (0...255).map { (byte: UInt8) -> UInt8 in
+            guard byte.isPrintable else { return byte == 0 ? 10 : 0 }
             return (UInt8(ascii: "A")...UInt8(ascii: "Z")).contains(byte) ? byte | 0x20 : byte
         }
     }

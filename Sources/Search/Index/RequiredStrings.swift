@@ -45,7 +45,9 @@ struct RequiredStrings {
     }
 
     private static func isUsable(_ strings: StringSet) -> Bool {
-        !strings.isEmpty && strings.allSatisfy { !Trigram.all(of: $0).isEmpty }
+        !strings.isEmpty
+            && strings.allSatisfy { text in text.indices.contains { Gram.hasTrigram(text, at: $0) }
+            }
     }
 
     private static func flattened(_ items: [RegexAST]) -> [RegexAST] {

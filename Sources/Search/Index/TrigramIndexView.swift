@@ -1,3 +1,4 @@
+import CVectors
 package import GrepvineDistCore
 
 /// A read-only view of one segment's trigram index, in memory or in a file. It lists the documents
@@ -7,47 +8,43 @@ package import GrepvineDistCore
 /// The index is read in place and every number is checked before use, so corrupt bytes at worst
 /// yield wrong candidates. Checksums are the responsibility of the storage layer.
 package struct TrigramIndexView: Sendable {
-    static let trigramsPerPage = 64
     static let documentBytes = 6
     static let sliceBytes = 12
-    private static let headerBytes = 24
-    private static let pageEntryBytes = 12
+    private static let headerBytes = 36
+    package static let minRecordBytes = 32
 
     /// The number of segment bytes covered: the segment's length when the index was built.
     package let segmentBytes: Int
     /// The size of the covered records without compression.
     package let originalBytes: Int
+    package let hasCompressedValues: Bool
     package let documentCount: Int
     /// The number of documents and slices.
     package let blockCount: Int
-    package let trigramCount: Int
-    private let pageCount: Int
-    private let documentTable: IndexSection
-    private let sliceTable: IndexSection
-    private let dictionary: IndexSection
-    let postings: IndexSection
+    let layout: SignatureLayout
+    private let documentTable, sliceTable, presentTerms, commonTerms, rows: IndexSection
+    let unreadable, partial: IndexSection
 
-    /// Returns nil if the sections are inconsistent or were built with a different case-folding
-    /// table.
-    package init?(
-        header: IndexSection, documents: IndexSection, slices: IndexSection,
-        dictionary: IndexSection, postings: IndexSection
-    ) {
+    /// Opens the sections of `SegmentIndexParts.all`. Returns nil if they are inconsistent or were
+    /// built with a different case-folding table.
+    package init?(sections section: (Int) -> IndexSection) {
+        let header = section(0)
         guard header.count == Self.headerBytes else { return nil }
-        segmentBytes = Int(header.uint32(0))
-        originalBytes = Int(header.uint32(20)) * 8
-        documentCount = Int(header.uint32(4))
-        blockCount = documentCount + Int(header.uint32(8))
-        trigramCount = Int(header.uint32(12))
-        pageCount = (trigramCount + Self.trigramsPerPage - 1) / Self.trigramsPerPage
-        guard header.uint32(16) == CaseFoldTable.shared.digest,
-            documents.count == documentCount * Self.documentBytes,
-            slices.count == (blockCount - documentCount) * Self.sliceBytes,
-            dictionary.count >= pageCount * Self.pageEntryBytes
+        func field(_ number: Int) -> Int { Int(header.uint32(4 * number)) }
+        (segmentBytes, originalBytes) = (field(0), field(4) * 8)
+        (documentCount, blockCount) = (field(1), field(1) + field(2))
+        hasCompressedValues = field(8) != 0
+        layout = SignatureLayout(
+            blockCount: blockCount, termBits: field(5), hashCount: field(6), sharedBytes: field(7))
+        (documentTable, sliceTable, presentTerms) = (section(1), section(2), section(3))
+        (commonTerms, rows, unreadable, partial) = (section(4), section(5), section(6), section(7))
+        guard field(3) == CaseFoldTable.shared.digest,
+            documentTable.count == documentCount * Self.documentBytes,
+            sliceTable.count == field(2) * Self.sliceBytes,
+            SignatureLayout.termBitRange.contains(layout.termBits),
+            SignatureLayout.hashCountRange.contains(layout.hashCount),
+            presentTerms.count == layout.termCount / 8, layout.sharedBytes < rows.count
         else { return nil }
-        (documentTable, sliceTable) = (documents, slices)
-        self.dictionary = dictionary
-        self.postings = postings
     }
 
     /// Returns the offset of the record at position `index` in key order, or nil if `index` is out
@@ -67,7 +64,15 @@ package struct TrigramIndexView: Sendable {
         let owned = partitions.words
         var next = range.lowerBound
         let end = min(range.upperBound, documentCount)
+        var (ahead, loading) = (next, 0)
         while next < end, found.count < limit {
+            // The entries of few candidates are far apart, so some are requested in advance.
+            while loading < 12, let document = candidates.first(in: ahead..<end) {
+                unsafe grepvine_load_soon(
+                    documentTable.bytes.address(document * Self.documentBytes))
+                (ahead, loading) = (min(end, document + 1), loading + 1)
+            }
+            if loading < 12 { ahead = end }
             next = candidates.first(in: next..<end) ?? end
             guard next < end else { break }
             let (first, last) = (next & ~63, min(end, (next | 63) + 1))
@@ -81,6 +86,7 @@ package struct TrigramIndexView: Sendable {
                 let isOwned = owned[Int(partition >> 6)] &>> UInt64(partition) & 1
                 wanted |= isOwned &<< UInt64(truncatingIfNeeded: bit)
                 members &= members &- 1
+                loading &-= 1
             }
             while wanted != 0, found.count < limit {
                 let number = first + wanted.trailingZeroBitCount
@@ -92,6 +98,7 @@ package struct TrigramIndexView: Sendable {
                         attributes: attributes(of: number)))
             }
             next = wanted == 0 ? last : first + wanted.trailingZeroBitCount
+            if loading < 0 { (ahead, loading) = (next, 0) }
         }
         range = (next < end ? next : range.upperBound)..<range.upperBound
     }
@@ -100,6 +107,25 @@ package struct TrigramIndexView: Sendable {
     private func attributes(of document: Int) -> DocumentAttributes {
         let bits = documentTable.uint32(document &* Self.documentBytes &+ 2) >> 16
         return DocumentAttributes(bits: UInt16(truncatingIfNeeded: bits))
+    }
+
+    /// Removes the documents in whose stored bytes a prefilter found nothing, if that decides.
+    ///
+    /// - Parameter passing: The offsets of the other records, divided by `minRecordBytes`.
+    package func removeDocuments(
+        from set: inout BlockSet, ruledOutBy prefilter: Prefilter, exceptAt passing: BlockSet
+    ) {
+        let decided = prefilter.findsAll(in: .quoted) ? ValueForms.quoted : .plain
+        for first in stride(from: 0, to: documentCount, by: 64) {
+            var removed: UInt64 = 0
+            for number in first..<min(documentCount, first + 64) {
+                guard let offset = document(number), !passing.contains(offset / Self.minRecordBytes)
+                else { continue }
+                removed |=
+                    (attributes(of: number).forms.rawValue <= decided.rawValue ? 1 : 0) &<< number
+            }
+            set.words[first / 64] &= ~removed
+        }
     }
 
     /// Returns the blocks that hold the slices of a document.
@@ -127,42 +153,37 @@ package struct TrigramIndexView: Sendable {
         return documentCount + index
     }
 
-    /// Returns the posting list of a trigram, which is empty if no indexed text contains it.
-    /// Returns nil if the dictionary is corrupt.
-    func list(of trigram: Trigram) -> PostingList? {
-        let empty = PostingList(trigram: trigram, encoding: .deltas, range: 0..<0)
-        guard let page = page(of: trigram) else { return empty }
-        let entries = pageCount * Self.pageEntryBytes
-        let row = page * Self.pageEntryBytes
-        var index = entries + Int(dictionary.uint32(row + 4))
-        let end =
-            page + 1 < pageCount
-            ? entries + Int(dictionary.uint32(row + Self.pageEntryBytes + 4)) : dictionary.count
-        guard end <= dictionary.count else { return nil }
-        var current = dictionary.uint32(row)
-        var offset = Int(dictionary.uint32(row + 8))
-        while index < end {
-            guard let delta = dictionary.varint(at: &index, before: end),
-                let length = dictionary.varint(at: &index, before: end)
-            else { return nil }
-            current &+= delta
-            let next = offset + Int(length >> 2)
-            if current == trigram.bits {
-                return PostingList.Encoding(rawValue: UInt8(length & 3)).map {
-                    PostingList(trigram: trigram, encoding: $0, range: offset..<next)
-                }
-            }
-            if current > trigram.bits { return empty }
-            offset = next
+    /// Returns false if no block has a gram. It reads at most a few bytes.
+    func mayContain(_ gram: Gram) -> Bool {
+        guard gram.isLong else {
+            let term = layout.term(of: UInt32(gram.bits))
+            return presentTerms[term >> 3] &>> term & 1 == 1
         }
-        return empty
+        return (0..<layout.hashCount).allSatisfy {
+            let row = layout.sharedRow($0, of: gram.bits)
+            return rows[row.start] &>> row.rotation & 1 == 1
+        }
     }
 
-    /// Returns the last dictionary page whose first trigram is not above `trigram`.
-    private func page(of trigram: Trigram) -> Int? {
-        let index = (0..<pageCount).partitionPoint {
-            dictionary.uint32($0 * Self.pageEntryBytes) <= trigram.bits
+    /// Keeps the blocks that may have a gram, which is not a long one.
+    func keep(_ gram: Gram, in set: inout BlockSet) {
+        let term = layout.term(of: UInt32(gram.bits))
+        switch rowNumber(of: term) {
+        case SignatureLayout.everyBlock: break
+        case let number?: set.formIntersection(layout.ownRow(number), of: rows)
+        case nil:
+            for number in 0..<layout.hashCount {
+                set.formIntersection(layout.sharedRow(number, of: UInt64(term)), of: rows)
+            }
         }
-        return index == 0 ? nil : index - 1
+    }
+
+    /// Returns nil unless the term is common.
+    private func rowNumber(of term: Int) -> Int? {
+        let (entries, lowest) = (0..<commonTerms.count / 4, term << SignatureLayout.rowNumberBits)
+        let entry = entries.partitionPoint { commonTerms.uint32(4 * $0) < lowest }
+        guard entries.contains(entry) else { return nil }
+        let number = Int(commonTerms.uint32(4 * entry)) - lowest
+        return (0...SignatureLayout.everyBlock).contains(number) ? number : nil
     }
 }

@@ -8,7 +8,7 @@ package struct TrigramPlan: Sendable {
         /// Whether it comes from a required pattern, which any chunk of a collection may match.
         let isPattern: Bool
         let strings: [[UInt8]]
-        let trigrams: [[Trigram]]
+        let grams: [[Gram]]
 
         var source: String { isPattern ? "--and" : "the JSON path" }
     }
@@ -29,15 +29,13 @@ package struct TrigramPlan: Sendable {
 
     /// The strings of which a matching line contains one from each clause.
     private let lineClauses: [[[UInt8]]]
-    /// The trigrams that every matching line contains.
-    private var required: [Trigram] = []
-    /// For each clause with a choice, the trigrams of each string that are not in `required`.
-    private var choices: [[[Trigram]]] = []
+    /// The grams that every matching line contains.
+    private var required: [Gram] = []
+    /// For each clause with a choice, the grams of each string that are not in `required`.
+    private var choices: [[[Gram]]] = []
     private var documentClauses: [DocumentClause] = []
     private let target: GrepQuery.Target
 
-    /// The maximum number of trigrams looked up for one string.
-    private static let maxTrigrams = 32
     private static let maxClauses = 6
 
     package init(_ query: GrepQuery) throws(PatternError) {
@@ -47,7 +45,7 @@ package struct TrigramPlan: Sendable {
             ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []
         lineClauses = Array(
             clauses.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))
-        for clause in lineClauses { add(clause.map(Self.trigrams)) }
+        for clause in lineClauses { add(clause.map(Gram.all)) }
         let further = query.requiredSyntaxes.flatMap { RequiredStrings($0).usableClauses }
         require(further.sorted { Self.cost($0) < Self.cost($1) }, isPattern: true)
         require(query.requiredJSONStrings.map { $0.map(Self.folded) }, isPattern: false)
@@ -55,27 +53,23 @@ package struct TrigramPlan: Sendable {
 
     private mutating func require(_ clauses: [[[UInt8]]], isPattern: Bool) {
         let all = clauses.map {
-            DocumentClause(isPattern: isPattern, strings: $0, trigrams: $0.map(Self.trigrams))
+            DocumentClause(isPattern: isPattern, strings: $0, grams: $0.map(Gram.all))
         }
-        let usable = all.filter { !$0.strings.isEmpty && !$0.trigrams.contains(where: \.isEmpty) }
+        let usable = all.filter { !$0.strings.isEmpty && !$0.grams.contains(where: \.isEmpty) }
         documentClauses += usable.prefix(Self.maxClauses)
     }
 
-    private mutating func add(_ alternatives: [[Trigram]]) {
-        required += alternatives[0].filter { trigram in
-            !required.contains(trigram) && alternatives.allSatisfy { $0.contains(trigram) }
+    private mutating func add(_ alternatives: [[Gram]]) {
+        required += alternatives[0].filter { gram in
+            !required.contains(gram) && alternatives.allSatisfy { $0.contains(gram) }
         }
         let rest = alternatives.map { $0.filter { !required.contains($0) } }
         if !rest.contains(where: \.isEmpty) { choices.append(rest) }
     }
 
-    private static func trigrams(of text: [UInt8]) -> [Trigram] {
-        Array(Trigram.all(of: text).prefix(maxTrigrams))
-    }
-
     private static func folded(_ string: [UInt8]) -> [UInt8] {
         var text: [UInt8] = []
-        // Invalid UTF-8 has no certain trigrams, so such a string stays empty.
+        // Invalid UTF-8 has no certain grams, so such a string stays empty.
         for scalar in (String(validating: string, as: UTF8.self) ?? "").unicodeScalars {
             UTF8Decoding.forEachByte(of: CaseFoldTable.shared.folded(scalar.value)) {
                 text.append($0)
@@ -94,6 +88,17 @@ package struct TrigramPlan: Sendable {
     /// trigram.
     package var isFullScan: Bool { lineClauses.isEmpty && documentClauses.isEmpty }
 
+    /// Returns whether a segment lacks a required gram, so that it has no candidates. The time does
+    /// not depend on the segment's size.
+    package func rulesOut(_ index: TrigramIndexView) -> Bool {
+        func lacks(_ grams: [Gram]) -> Bool { !grams.allSatisfy(index.mayContain) }
+        guard index.unreadable.count == 0 else { return false }
+        return lacks(required) || choices.contains { $0.allSatisfy(lacks) }
+            || documentClauses.contains {
+                (!$0.isPattern || index.partial.count == 0) && $0.grams.allSatisfy(lacks)
+            }
+    }
+
     /// Returns the candidates among the documents in `ranges` and all slices.
     package func candidates(among ranges: [Range<Int>], in index: TrigramIndexView) -> Candidates {
         let slices = index.documentCount..<index.blockCount
@@ -101,29 +106,27 @@ package struct TrigramPlan: Sendable {
         guard !isFullScan || target == .unreadableValues, !ranges.allSatisfy(\.isEmpty) else {
             return Candidates(all)
         }
-        return (try? narrow(all, slices: slices, CandidateFilter(index))) ?? Candidates(all)
+        return (try? narrow(all, slices: slices, in: index)) ?? Candidates(all)
     }
 
-    private func narrow(_ all: BlockSet, slices: Range<Int>, _ filter: CandidateFilter)
+    private func narrow(_ all: BlockSet, slices: Range<Int>, in index: TrigramIndexView)
         throws(CandidateFilter.CorruptIndex) -> Candidates
     {
-        let unreadable = try filter.blocks(with: .unreadableMarker, among: all)
+        let filter = CandidateFilter(index)
+        let unreadable = try filter.blocks(in: index.unreadable, among: all)
         if target == .unreadableValues { return Candidates(unreadable) }
-        let unindexed = try filter.blocks(with: .unindexedMarker, among: all)
         var found = all
-        try filter.keep(required, in: &found)
-        for choice in choices where !found.isEmpty { try filter.keep(anyOf: choice, in: &found) }
-        found.formUnion(unindexed)
+        filter.keep(required, in: &found)
+        for choice in choices where !found.isEmpty { filter.keep(anyOf: choice, in: &found) }
         var candidates = Candidates(found)
         try filter.addDocumentsOfSlices(in: &found)
         for clause in documentClauses where !found.isEmpty {
             // The string need not be in the slice that holds the matching line.
             var passing = found
             passing.insert(slices)
-            try filter.keep(anyOf: clause.trigrams, in: &passing)
-            passing.formUnion(unindexed)
+            filter.keep(anyOf: clause.grams, in: &passing)
             if clause.isPattern {
-                passing.formUnion(try filter.blocks(with: .partialMarker, among: found))
+                passing.formUnion(try filter.blocks(in: index.partial, among: found))
             }
             try filter.addDocumentsOfSlices(in: &passing)
             passing.insert(slices)

@@ -1,81 +1,61 @@
-/// Estimates of how often a scanner stops in text like the sample.
+/// Estimates of how often a prefilter stops in text like the sample.
 extension ByteSample {
-    /// The number of byte sets, the rarest by `ByteFrequency`, that are counted in the sample.
-    private static let maxCounted = 32
     /// The weight of the prediction by `ByteFrequency`, as a number of sampled bytes.
     private static let predictedBytes = 1024.0
+    /// The number of candidates in the sample that cost less than the last probe.
+    private static let toleratedCandidates = 3.0
 
-    /// The lanes of a block of 16 sample offsets that pass the probes chosen so far.
-    private typealias Block = (start: Int, lanes: SIMDMask<SIMD16<Int8>>)
-
-    /// Chooses up to three offsets in a sequence of byte sets for a SIMD scan to test.
+    /// Chooses the offsets that the vector loop of a prefilter tests.
     ///
     /// Each one leaves the fewest candidates together with those before it. Counting combinations
     /// matters in structured data, where `"` and `:` are rare enough but usually occur together.
     /// The count in the sample is added to the one that `ByteFrequency` predicts, which therefore
     /// decides among bytes that the sample lacks.
-    func probeOffsets(of sets: [ByteSet]) -> [Int] {
-        let frequencies = sets.map(\.frequency)
-        func rank(_ offset: Int, _ cost: Double) -> (Double, Int, Int) {
-            (cost, -ByteFrequency.rarity(of: sets[offset].low), -offset)
+    func probeOffsets(of exactBuckets: [[ByteSet]]) -> [Int] {
+        let buckets = exactBuckets.map { $0.map(\.nibbleClosure) }
+        let table = Prefilter.acceptanceTable(of: buckets)
+        let length = table.count / 256
+        var candidates = bytes.indices.dropLast(length).map { (start: $0, buckets: UInt8.max) }
+        var predicted = buckets.map { _ in Self.predictedBytes }
+        var chosen: [Int] = []
+        func prediction(for bucket: Int, _ offset: Int) -> Double {
+            let sets = buckets[bucket]
+            guard offset < sets.count else { return predicted[bucket] }
+            let isRepeated = chosen.contains { $0 < sets.count && sets[$0] == sets[offset] }
+            return predicted[bucket] * (isRepeated ? 0.5 : sets[offset].frequency)
         }
-        var remaining = Array(
-            sets.indices.sorted { rank($0, frequencies[$0]) < rank($1, frequencies[$1]) }
-                .prefix(Self.maxCounted))
-        var blocks: [Block] = stride(from: 0, to: bytes.count - sets.count - 14, by: 16).map {
-            ($0, SIMDMask(repeating: true))
+        func accepting(_ start: Int, _ offset: Int) -> UInt8 {
+            table[offset &* 256 &+ Int(bytes[start &+ offset])]
         }
-        var (chosen, predicted) = ([Int](), Self.predictedBytes)
-        while chosen.count < 3 {
-            let options = remaining.map { offset in
-                // Similar bytes tend to cluster, so a repeated set only halves the prediction.
-                let isRepeated = chosen.contains { sets[$0] == sets[offset] }
-                let prediction = predicted * (isRepeated ? 0.5 : frequencies[offset])
-                let count = count(sets[offset], at: offset, in: blocks)
-                return (offset, prediction, rank: rank(offset, prediction + Double(count)))
+        while chosen.count < min(length, Prefilter.maxProbes) {
+            var best = (offset: 0, cost: Double.infinity)
+            for offset in 0..<length where !chosen.contains(offset) {
+                let count = candidates.count { $0.buckets & accepting($0.start, offset) != 0 }
+                let cost = buckets.indices.reduce(Double(count)) {
+                    $0 + prediction(for: $1, offset)
+                }
+                if cost <= best.cost { best = (offset, cost) }
             }
-            guard let (offset, prediction, _) = options.min(by: { $0.rank < $1.rank }) else {
+            predicted = buckets.indices.map { prediction(for: $0, best.offset) }
+            chosen.append(best.offset)
+            candidates = candidates.compactMap { start, buckets in
+                let rest = buckets & accepting(start, best.offset)
+                return rest == 0 ? nil : (start, rest)
+            }
+            if chosen.count == Prefilter.maxProbes - 1, best.cost < Self.toleratedCandidates {
                 break
             }
-            chosen.append(offset)
-            remaining.removeAll { $0 == offset }
-            predicted = prediction
-            blocks = blocks.map { ($0.start, lanes(of: $0, with: sets[offset], at: offset)) }
-            blocks.removeAll { $0.lanes.isEmpty }
         }
         return chosen
     }
 
-    private func count(_ set: ByteSet, at offset: Int, in blocks: [Block]) -> Int {
-        var counts = SIMD16<UInt16>.zero
-        for block in blocks {
-            counts &+= SIMD16(truncatingIfNeeded: lanes(of: block, with: set, at: offset).bytes & 1)
-        }
-        return Int(counts.wrappedSum())
+    /// Returns a prefilter for the first of the choices that occur least often in the sample.
+    func bestPrefilter(among choices: [ByteSequences]) -> Prefilter? {
+        let counts = choices.map { choices.count > 1 ? occurrences(Prefilter($0)) : 0 }
+        return zip(choices, counts).min { $0.1 < $1.1 }.map { Prefilter($0.0, for: self) }
     }
 
-    @inline(__always)
-    private func lanes(of block: Block, with set: ByteSet, at offset: Int)
-        -> SIMDMask<SIMD16<Int8>>
-    {
-        // `probeOffsets` forms only blocks in which the entire sequence lies within the sample.
-        unsafe bytes.withUnsafeBytes {
-            unsafe block.lanes .& set.members(of: $0.vector(at: block.start &+ offset))
-        }
-    }
-
-    /// Returns the prefilter that costs least on the sample. The list is in order of preference,
-    /// and a later one must be a fifth cheaper.
-    func cheapest(of prefilters: [Prefilter]) -> Prefilter? {
-        var best: (prefilter: Prefilter, cost: Int)?
-        for prefilter in prefilters {
-            let cost = prefilter.scanCost * bytes.count + candidates(of: prefilter) * Self.capacity
-            if best.map({ 5 * cost < 4 * $0.cost }) ?? true { best = (prefilter, cost) }
-        }
-        return best?.prefilter
-    }
-
-    private func candidates(of prefilter: Prefilter) -> Int {
+    private func occurrences(_ prefilter: Prefilter) -> Int {
         unsafe bytes.withUnsafeBytes { text in
             var (count, index) = (0, 0)
             while let offset = unsafe prefilter.first(in: text, from: index, to: text.count) {

@@ -1,67 +1,78 @@
-/// A set of bytes stored as at most two ranges, so that SIMD can test 16 bytes at a time. A set
-/// that needs more ranges is widened to include the gaps, which is safe because it is used only in
-/// prefilters.
+/// A set of bytes, stored as a bitmap.
 struct ByteSet: Hashable, Sendable {
-    private(set) var low: UInt8
-    private(set) var width: UInt8
-    /// The start of the set's second byte range. If one range covers the set, the second is a copy
-    /// of the first.
-    private(set) var otherLow: UInt8
-    private(set) var otherWidth: UInt8
+    private var words = SIMD4<UInt64>.zero
 
-    /// Creates the smallest two ranges that cover `bytes`. Returns nil if `bytes` is empty.
-    init?(covering bytes: some Sequence<UInt8>) {
-        let sorted = Set(bytes).sorted()
-        guard let first = sorted.first, let last = sorted.last else { return nil }
-        // Split the two ranges at the widest gap.
-        let gap = zip(sorted, sorted.dropFirst()).max { $0.1 - $0.0 < $1.1 - $1.0 }
-        let (end, start) = gap.flatMap { $0.1 - $0.0 > 1 ? $0 : nil } ?? (last, first)
-        (low, width) = (first, end - first)
-        (otherLow, otherWidth) = (start, last - start)
+    init() {}
+
+    init(_ bytes: some Sequence<UInt8>) { for byte in bytes { insert(byte) } }
+
+    /// Returns the bytes at each offset of those scalars whose UTF-8 encoding has `length` bytes.
+    /// The later offsets of a large class take most of the time, and `maxOffsets` omits them.
+    static func covering(_ set: ScalarSet, length: Int, maxOffsets: Int = 4) -> [ByteSet]? {
+        let starts: [UInt32] = [0, 0x80, 0x800, 0x1_0000, 0x11_0000]
+        let span = starts[length - 1]...starts[length] - 1
+        let ranges = set.ranges(touching: span)
+        guard !ranges.isEmpty else { return nil }
+        return (0..<min(length, maxOffsets)).map { offset in
+            let shift = 6 * (length - 1 - offset)
+            let marker: UInt32 = offset > 0 ? 0x80 : length > 1 ? 0xf00 >> length & 0xf0 : 0
+            let mask: UInt32 = length > 1 ? 0x3f : 0x7f
+            var (bytes, next) = (ByteSet(), span.lowerBound >> shift)
+            for range in ranges {
+                let low = max(next, range.lowerBound >> shift)
+                next = min(range.upperBound, span.upperBound) >> shift + 1
+                for digit in low..<min(low + mask + 1, next) {
+                    bytes.insert(UInt8(marker | digit & mask))
+                }
+            }
+            return bytes
+        }
     }
 
-    /// Returns one byte set for each byte position in the UTF-8 encodings of `set`. Returns nil if
-    /// the encodings differ in length or the set is too large.
-    static func covering(_ set: ScalarSet) -> [ByteSet]? {
-        guard set.count <= maxScalars else { return nil }
-        let scalars = set.ranges.flatMap { Array($0) }.compactMap(Unicode.Scalar.init)
-        let encodings = scalars.map { Array(String($0).utf8) }
-        guard let length = encodings.first?.count, encodings.allSatisfy({ $0.count == length })
-        else { return nil }
-        return (0..<length).compactMap { offset in ByteSet(covering: encodings.map { $0[offset] }) }
-    }
+    var count: Int { Int(words.nonzeroBitCount.wrappedSum()) }
 
-    private static let maxScalars = 256
+    var isASCII: Bool { words.highHalf == .zero }
 
-    /// Returns a set that covers both sets.
-    func union(_ other: ByteSet) -> ByteSet {
-        let bytes = (0...UInt8.max).filter { contains($0) || other.contains($0) }
-        return ByteSet(covering: bytes) ?? self
-    }
+    /// Whether the set lacks the tab and the backslash, which collections store in escaped form.
+    var survivesInElements: Bool { !contains(9) && !contains(0x5c) }
 
-    /// Creates the set of one or two bytes.
-    init(_ byte: UInt8, or other: UInt8) {
-        (low, width) = (min(byte, other), 0)
-        (otherLow, otherWidth) = (max(byte, other), 0)
-    }
-
-    var isOneRange: Bool { low == otherLow }
-
-    func contains(_ byte: UInt8) -> Bool {
-        byte &- low <= width || byte &- otherLow <= otherWidth
-    }
-
-    /// Returns the lanes whose bytes belong to the set.
     @inline(__always)
-    func members(of vector: SIMD16<UInt8>) -> SIMDMask<SIMD16<Int8>> {
-        (vector &- SIMD16(repeating: low) .<= SIMD16(repeating: width))
-            .| (vector &- SIMD16(repeating: otherLow) .<= SIMD16(repeating: otherWidth))
+    func contains(_ byte: UInt8) -> Bool { words[Int(byte >> 6)] &>> UInt64(byte) & 1 == 1 }
+
+    mutating func insert(_ byte: UInt8) { words[Int(byte >> 6)] |= 1 &<< UInt64(byte) }
+
+    func union(_ other: ByteSet) -> ByteSet {
+        var union = self
+        union.words |= other.words
+        return union
+    }
+
+    func forEachMember(_ body: (UInt8) -> Void) {
+        for index in words.indices {
+            var rest = words[index]
+            while rest != 0 {
+                body(UInt8(index * 64 + rest.trailingZeroBitCount))
+                rest &= rest - 1
+            }
+        }
+    }
+
+    /// The bytes that combine the high nibble of one member with the low nibble of another. A
+    /// vector test cannot tell them from the members.
+    var nibbleClosure: ByteSet {
+        var (highs, lows) = (ByteSet(), UInt64(0))
+        forEachMember {
+            highs.insert($0 & 0xf0)
+            lows |= 1 << UInt64($0 & 15)
+        }
+        highs.words &*= lows
+        return highs
     }
 
     /// The estimated fraction of all bytes that belong to this set.
     var frequency: Double {
-        (low...otherLow + otherWidth).reduce(0) {
-            $0 + (contains($1) ? ByteFrequency.frequency(of: $1) : 0)
-        }
+        var sum = 0.0
+        forEachMember { sum += ByteFrequency.frequency(of: $0) }
+        return min(1, sum)
     }
 }

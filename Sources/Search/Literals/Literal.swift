@@ -13,7 +13,7 @@ struct Literal: Hashable, Sendable {
 
     /// The literal as one byte set per position.
     var byteSets: [ByteSet] {
-        zip(bytes, masks).map { ByteSet($0, or: $0 & ~$1) }
+        zip(bytes, masks).map { ByteSet([$0, $0 & ~$1]) }
     }
 
     /// The summed rarity of the literal's two rarest bytes. An increase of 12 halves the expected
@@ -41,7 +41,7 @@ struct RequiredLiterals {
     private var ranked: [(literals: [Literal], score: Int)] = []
 
     private static let maxChoices = 4
-    private static let maxLiterals = LiteralScanner.maxLiterals
+    private static let maxLiterals = 4
     private static let maxLiteralLength = 256
 
     init(_ syntax: RegexAST) {
@@ -152,15 +152,6 @@ struct RequiredLiterals {
 }
 
 extension RegexAST {
-    /// The literal that the pattern is equivalent to, if it matches exactly one literal and has no
-    /// assertions.
-    var exactLiteral: Literal? {
-        guard !hasAssertions, let exact = RequiredLiterals(self).exact, exact.count == 1,
-            !exact[0].bytes.isEmpty
-        else { return nil }
-        return exact[0]
-    }
-
     /// Whether the pattern contains a look-around assertion such as `^`, `$` or `\b`.
     var hasAssertions: Bool {
         switch self {

@@ -1,64 +1,111 @@
-/// A fast scanner for bytes that every match must contain. It yields candidates for the automaton
-/// to verify.
-enum Prefilter: Sendable {
-    case literals(LiteralScanner)
-    case byteSequence(ByteSequenceScanner)
+import CTeddy
 
-    /// The minimum rarity score (see `ByteFrequency`) of a prefilter literal. A more common literal
-    /// occurs in too many lines to be worth scanning for.
-    private static let minRarity = 105
+/// An immutable scanner for the bytes that every match must contain (design decision 0139).
+///
+/// It follows Teddy, the algorithm of Hyperscan and ripgrep: byte shuffles test a few offsets of
+/// eight sequences at once, and only the places that pass are compared in full. The offsets are
+/// those that are most selective in a sample of the text.
+@safe package final class Prefilter: @unchecked Sendable {
+    // Sendable: the tables do not change after `init`.
+    private let teddy = UnsafeMutablePointer<grepvine_teddy>.allocate(capacity: 1)
+    /// The length in bytes of the longest sequence.
+    let length: Int
+    /// All bytes that the sequences accept.
+    private let bytes: ByteSet
 
-    /// A prefilter for a sequence of byte sets is slower than one for literals, so it is preferred
-    /// only if its matches are this many times rarer.
-    private static let byteSequenceCost = 4.0
+    static let bucketCount = 8
+    static let maxLength = Int(grepvine_teddy_max_length)
+    static let maxProbes = Int(grepvine_teddy_max_probes)
+    /// The highest `ByteSequences.frequency` at which a prefilter is faster than the automaton.
+    private static let maxFrequency = 1.0 / 100
 
-    /// Returns the useful prefilters of a pattern, the best for typical text first.
-    static func choices(for syntax: RegexAST) -> [Prefilter] {
-        let sequence = RequiredByteSequence(syntax).best
-        let lists = RequiredLiterals(syntax).choices.filter { literals in
-            literals.allSatisfy { $0.rarity >= minRarity }
+    /// Creates a scanner for sequences, none of which is empty, in text like `sample`.
+    init(_ sequences: ByteSequences, for sample: ByteSample = ByteSample()) {
+        let buckets = sequences.buckets
+        length = buckets.lazy.map(\.count).max() ?? 1
+        bytes = sequences.bytes
+        var table = Self.acceptanceTable(of: buckets) + repeatElement(0, count: length)
+        for (bucket, sets) in buckets.enumerated() {
+            table[256 * length + sets.count - 1] |= 1 << bucket
         }
-        let limit = byteSequenceCost * ByteSequenceScanner.frequency(of: sequence)
-        let frequency = lists.first?.reduce(0) {
-            $0 + ByteSequenceScanner.frequency(of: $1.byteSets)
-        }
-        let literals = lists.map { Prefilter.literals(LiteralScanner($0)) }
-        let sequences = ByteSequenceScanner(sequence).map { [Prefilter.byteSequence($0)] } ?? []
-        return frequency ?? .infinity < limit ? literals + sequences : sequences + literals
-    }
-
-    /// Returns a prefilter for the same bytes that probes those that are rare in `sample`.
-    func adapted(to sample: ByteSample) -> Prefilter {
-        switch self {
-        case .literals(let scanner): .literals(LiteralScanner(scanner.literals, for: sample))
-        case .byteSequence(let scanner):
-            ByteSequenceScanner(scanner.byteSets, for: sample).map(Self.byteSequence) ?? self
-        }
-    }
-
-    /// The time to scan a full `ByteSample`, as a multiple of the time to verify one candidate.
-    var scanCost: Int {
-        switch self {
-        case .literals(let scanner): 4 * scanner.literals.count
-        case .byteSequence: 7
+        let memory = UnsafeMutablePointer<UInt8>.allocate(capacity: table.count)
+        unsafe memory.initialize(from: table, count: table.count)
+        unsafe grepvine_teddy_init(teddy, memory, UInt8(length))
+        for offset in sample.probeOffsets(of: buckets) {
+            unsafe grepvine_teddy_add_probe(teddy, UInt8(offset))
         }
     }
 
-    /// Whether the bytes that the prefilter looks for can include a tab or a backslash, which
-    /// collections store in escaped form.
-    var seeksEscapedBytes: Bool {
-        let sets =
-            switch self {
-            case .literals(let scanner): scanner.literals.flatMap(\.byteSets)
-            case .byteSequence(let scanner): scanner.byteSets
+    deinit {
+        unsafe teddy.pointee.accepting.deallocate()
+        unsafe teddy.deallocate()
+    }
+
+    /// Returns for each offset and byte the set of the buckets that accept it, or end before it.
+    static func acceptanceTable(of buckets: [[ByteSet]]) -> [UInt8] {
+        var table: [UInt8] = []
+        for offset in 0..<(buckets.lazy.map(\.count).max() ?? 1) {
+            let ended = buckets.indices.lazy.filter { buckets[$0].count <= offset }
+            table += repeatElement(ended.reduce(0) { $0 | 1 << $1 }, count: 256)
+            for (bucket, sets) in buckets.enumerated() where offset < sets.count {
+                sets[offset].forEachMember { table[256 * offset + Int($0)] |= 1 << bucket }
             }
-        return sets.contains { $0.contains(9) || $0.contains(UInt8(ascii: "\\")) }
+        }
+        return table
     }
 
-    func first(in bytes: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
-        switch self {
-        case .literals(let scanner): unsafe scanner.first(in: bytes, from: start, to: end)
-        case .byteSequence(let scanner): unsafe scanner.first(in: bytes, from: start, to: end)
+    /// Returns the sequences that are worth scanning for, the best for typical text first. Those
+    /// that cannot scan collections come last.
+    static func choices(_ required: RequiredByteSequences, of syntax: RegexAST) -> [ByteSequences] {
+        let literals = RequiredLiterals(syntax).choices.map(ByteSequences.init(literals:))
+        let all = required.choices + literals.filter { !required.choices.contains($0) }
+        return all.map {
+            ($0, rank: ($0.bytes.survivesInElements ? 0 : 1, frequency: $0.frequency))
         }
+        .filter { $0.rank.frequency <= maxFrequency }.sorted { $0.rank < $1.rank }.map(\.0)
+    }
+
+    /// Whether the prefilter finds every match in the stored form of a collection.
+    package var findsEscapedElements: Bool { bytes.survivesInElements }
+
+    /// Returns whether the stored bytes of a value show every sequence that any of its forms has.
+    package func findsAll(in forms: ValueForms) -> Bool {
+        forms == .plain || forms == .quoted && !bytes.contains(UInt8(ascii: "\""))
+    }
+
+    /// Returns whether no spelling of a string has a sequence. An encoded one is never ruled out.
+    package func rulesOut(_ value: UnsafeRawBufferPointer, forms: ValueForms) -> Bool {
+        guard forms != .encoded, unsafe first(in: value, from: 0, to: value.count) == nil else {
+            return false
+        }
+        return unsafe findsAll(in: forms) || !hasAcceptedEscape(value)
+    }
+
+    /// Returns whether a JSON escape may stand for a byte of a sequence. Every backslash counts as
+    /// the start of one, which covers JSON within a JSON string.
+    @inline(never)
+    private func hasAcceptedEscape(_ text: UnsafeRawBufferPointer) -> Bool {
+        var index = unsafe text.first(of: 0x5c, from: 0, to: text.count)
+        while index + 1 < text.count {
+            let scalar = unsafe JSONEscapes.escape(in: text, at: index)?.scalar
+            if let scalar, scalar >= 0x80 || scalar == 10 {
+                // A line feed becomes a symbol outside ASCII.
+                if !bytes.isASCII { return true }
+            } else if unsafe text[index + 1] == UInt8(ascii: "u") {
+                // The result may be part of another escape.
+                return true
+            } else if let scalar, bytes.contains(UInt8(scalar)) {
+                return true
+            }
+            index = unsafe text.first(of: 0x5c, from: index + 1, to: text.count)
+        }
+        return false
+    }
+
+    /// Returns the leftmost offset at which a sequence lies entirely within `start..<end`.
+    package func first(in text: UnsafeRawBufferPointer, from start: Int, to end: Int) -> Int? {
+        guard start < end else { return nil }
+        let offset = unsafe start &+ grepvine_teddy_find(teddy, text.address(start), end &- start)
+        return offset < end ? offset : nil
     }
 }

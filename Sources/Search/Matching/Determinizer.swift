@@ -141,18 +141,4 @@ struct Determinizer: Sendable {
         ordered.removeSubrange(uniqueCount...)
         return ordered
     }
-
-    /// A scanner that skips to the next byte that can start a match, used while no partial match is
-    /// in progress. Nil if those bytes are too many or too common, or if the pattern depends on
-    /// line starts or word boundaries.
-    var accelerator: ByteRangeScanner? {
-        guard !automaton.hasWordAssertions, lineStart.isEmpty else { return nil }
-        let canStartMatch = (0..<256).map { byte in
-            unanchoredStarts.contains { nfaState in
-                let row = UInt16(truncatingIfNeeded: nfaState)
-                return utf8.target(of: row, Int(utf8.classes[byte])) != UTF8Automaton.dead
-            }
-        }
-        return ByteRangeScanner(canStartMatch)
-    }
 }

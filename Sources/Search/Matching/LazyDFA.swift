@@ -39,10 +39,6 @@ struct LazyDFA: Sendable {
     private var cache: [[UInt32]: UInt32] = [:]
     private var setBytes = 0
     private(set) var lineStart: UInt32 = 0
-    /// The DFA state with no partial match in progress. In this state, `accelerator` skips to the
-    /// next byte that can start a match, if such bytes are few.
-    private(set) var idleState: UInt32 = 0
-    let accelerator: ByteRangeScanner?
     private(set) var work = Work()
     private(set) var hasGivenUp = false
     private var charged = 0
@@ -50,7 +46,6 @@ struct LazyDFA: Sendable {
     init(_ automaton: GlushkovNFA) throws(PatternError) {
         determinizer = try Determinizer(automaton)
         stride = determinizer.utf8.classCount
-        accelerator = determinizer.accelerator
         reset()
     }
 
@@ -66,7 +61,6 @@ struct LazyDFA: Sendable {
         table.append(contentsOf: repeatElement(unknown, count: stride))
         table.append(contentsOf: repeatElement(matched, count: stride))
         lineStart = state(of: determinizer.lineStart)
-        idleState = state(of: [])
     }
 
     private mutating func state(of set: [UInt32]) -> UInt32 {
@@ -134,9 +128,6 @@ struct LazyDFA: Sendable {
                 var state = Int(current)
                 var next = 0
                 while true {
-                    if state == Int(idleState), let accelerator {
-                        at = unsafe accelerator.first(in: bytes, from: at, to: end)
-                    }
                     if at + 4 <= end {
                         let first = unsafe Int(table[state + Int(classes[Int(bytes[at])])])
                         let second = unsafe Int(table[first + Int(classes[Int(bytes[at + 1])])])

@@ -32,21 +32,22 @@ struct MatchSpanFinder: Sendable {
 
     var cacheBytes: Int { dfa.cacheBytes + 4 * stateIDs.capacity }
 
-    /// Adds the match ranges in the line `start..<end`, relative to `start`, to the empty `spans`.
+    /// Adds the match ranges in `line` to `spans`, relative to `origin`.
     /// The result is meaningless if the search was stopped.
     mutating func find(
-        _ spans: inout PackedMatches, in bytes: UnsafeRawBufferPointer, from start: Int,
-        to end: Int, _ poller: inout CancellationPoller
+        _ spans: inout PackedMatches, in bytes: UnsafeRawBufferPointer, _ line: Range<Int>,
+        origin: Int, _ poller: inout CancellationPoller
     ) {
+        let (start, end) = (line.lowerBound, line.upperBound)
         guard unsafe readBackwards(bytes, from: start, to: end, &poller) else { return }
         var index = start
         while index <= end,
-            let match = unsafe next(in: bytes, from: index, line: start..<end, &poller)
+            let match = unsafe next(in: bytes, from: index, line: line, &poller)
         {
             index = match.isEmpty ? match.upperBound + 1 : match.upperBound
             // Skip an empty match that directly follows another match.
-            if match.isEmpty, spans.count > 0, spans.end == match.lowerBound - start { continue }
-            spans.append(match.lowerBound - start..<match.upperBound - start)
+            if match.isEmpty, spans.count > 0, spans.end == match.lowerBound - origin { continue }
+            spans.append(match.lowerBound - origin..<match.upperBound - origin)
         }
     }
 

@@ -1,7 +1,6 @@
 import CLinux
 import Glibc
 import GrepvineScan
-import GrepvineSearch
 import GrepvineTransport
 
 /// Lowest-priority worker thread that builds the trigram indexes of segments, one at a time. It
@@ -40,18 +39,16 @@ final class IndexThread: @unchecked Sendable {
     private func run() {
         grepvine_lower_thread_priority(39)
         grepvine_shorten_time_slice()
-        // Scratch memory, reused by consecutive index builds and released when the thread is idle.
-        var workspace: IndexBuildBuffers?
+        var hasFreedMemory = false
         func releaseBuffers() {
-            guard workspace != nil else { return }
-            workspace = nil
+            guard hasFreedMemory else { return }
+            hasFreedMemory = false
             grepvine_trim_heap()
         }
         tasks.serve(idle: releaseBuffers) { batch in
             for (task, directory) in batch where !tasks.hasClosed {
-                let buffers = workspace ?? IndexBuildBuffers()
-                workspace = buffers
-                let report = task.run(in: buffers, directory: directory) {
+                hasFreedMemory = true
+                let report = task.run(directory: directory) {
                     // A search that yields to this thread would otherwise wait for the kernel's
                     // next scheduler tick.
                     sched_yield()

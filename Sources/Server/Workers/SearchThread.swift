@@ -1,5 +1,4 @@
 import CLinux
-import Glibc
 import GrepvineDistCore
 import GrepvineScan
 import GrepvineTransport
@@ -7,7 +6,7 @@ import GrepvineTransport
 /// Worker thread that runs a node's grep searches, one batch at a time, on immutable snapshots. It
 /// communicates with the node's thread through two bounded queues.
 final class SearchThread: @unchecked Sendable {
-    // Sendable: only the worker uses `scheduler` and `lastYield`; other mutable state is shared
+    // Sendable: only the worker uses `scheduler` and `timer`; other mutable state is shared
     // through mailboxes or guarded by `lock`.
     /// A request to start a search or to produce its next batch.
     private enum Command: Sendable {
@@ -21,16 +20,16 @@ final class SearchThread: @unchecked Sendable {
     /// IDs of the searches to cancel. Guarded by `lock`.
     private var cancelledIDs: Set<UInt64> = []
     private var isStopping = false
-    private var scheduler = SearchScheduler()
+    private let pool: SearchPool?
+    private var scheduler: SearchScheduler
     private var worker: WorkerThread?
-    private var lastYield = SystemClock.instant()
+    private var timer = YieldTimer()
 
-    /// How long the search thread runs before it yields the CPU. Without yielding, the node's
-    /// thread could wake up and then wait milliseconds for the kernel's next scheduler tick.
-    private static let yieldInterval = Duration.microseconds(50)
-
-    init(reports: Mailbox<SearchResultBatch>, capacity: Int) throws(SocketError) {
+    init(reports: Mailbox<SearchResultBatch>, capacity: Int, pool: SearchPool?) throws(SocketError)
+    {
         self.reports = reports
+        self.pool = pool
+        scheduler = SearchScheduler(workers: pool)
         commands = Mailbox(capacity: capacity * 4, wakeup: try Wakeup())
     }
 
@@ -57,6 +56,7 @@ final class SearchThread: @unchecked Sendable {
         lock.unlock()
         commands.close()
         worker?.join()
+        pool?.stop()
     }
 
     private func run() {
@@ -95,13 +95,7 @@ final class SearchThread: @unchecked Sendable {
 
     /// Returns the current time. Searches call this frequently, so it is also where the thread
     /// yields the CPU.
-    private func clock() -> Instant {
-        let now = SystemClock.instant()
-        guard now - lastYield > Self.yieldInterval else { return now }
-        sched_yield()
-        lastYield = SystemClock.instant()
-        return lastYield
-    }
+    private func clock() -> Instant { timer.yieldIfDue() }
 
     private var mustStop: Bool {
         lock.lock()

@@ -130,10 +130,10 @@ package struct SimulationPlan: Sendable {
     /// The modes from which a node draws at each start; empty in a run without compression.
     var compressionModes: [NodeValueCompression] = []
     var hasCompression: Bool { !compressionModes.isEmpty }
-
+    /// Whether searches divide their segments among several workers, as in half of the runs.
+    private(set) var hasSearchWorkers = false
     /// Whether a node restarts after the faults, while the memory is still full.
     package private(set) var restartsFullNode = false
-
     /// The small memory limit in bytes, of whichever kind.
     package var memoryLimit: Int? { evictingMemory ?? spillingMemory ?? fullMemory }
 
@@ -146,7 +146,7 @@ package struct SimulationPlan: Sendable {
 
     /// The newest revision of the mapping from seeds to plans. A new ingredient gets a new revision
     /// and its own random generator, so that a seed recorded with an older revision keeps its plan.
-    package static let latestRevision = 13
+    package static let latestRevision = 14
 
     package init(seed: UInt64, revision: Int = Self.latestRevision) {
         var random = SeededGenerator(seed: seed)
@@ -201,6 +201,7 @@ package struct SimulationPlan: Sendable {
         if revision >= 12 { addCompression(seed: seed) }
         let keepsRecords = !formsUnderFaults && evictingMemory == nil && fullMemory == nil
         hasRecords = revision >= 13 && (2...4).contains(seed % 7) && keepsRecords
+        hasSearchWorkers = revision >= 14 && self.seed % 2 == 0
     }
 
     /// Adds compression, except with full memory, which compressed ballast would never fill.

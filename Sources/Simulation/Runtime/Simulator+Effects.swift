@@ -167,7 +167,7 @@ extension Simulator {
     /// Runs an index task and delivers its result to the node.
     func index(_ index: Int, boot: Int, _ task: TrigramIndexTask) {
         guard boot == machines[index].boot, machines[index].process != nil else { return }
-        let report = task.run(in: indexWorkspace)
+        let report = task.run()
         drive(index) { $0.handle(.indexed(report), at: $1) }
         checkPrefixLookup(on: machines[index])
     }

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineScan
 import GrepvineServices
 import GrepvineTransport
 
@@ -26,6 +27,9 @@ extension Simulator {
             configuration: configuration, state: state, vault: vault, seed: seed,
             now: moment, records: machine.wal)
         if plan.hasRandomSlices, seed % 4 == 0 { machine.process?.endSlicesAtRandom(seed: seed) }
+        if plan.hasSearchWorkers {
+            machine.process?.searches = SearchScheduler(workers: SimulatedSearchWorkers(seed: seed))
+        }
         checkCompression(on: machine)
         startTracing(machine)
         writeCheckpoint(of: machine, leavesFiles: false)

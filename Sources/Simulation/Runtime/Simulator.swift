@@ -22,8 +22,6 @@ final class Simulator {
     lazy var compressionRandom = SeededGenerator(seed: plan.seed ^ 20 << 56)
     var trace: Trace
     var lastSessionID: UInt64 = 1 << 32
-    /// Scratch space for indexing, shared by all machines because it is large.
-    lazy var indexWorkspace = IndexBuildBuffers()
     var steps = 0
 
     var faults: [FaultScheduleState] = []

@@ -10,6 +10,11 @@ extension RecordStore {
         configuration.evictsOrSpills ? evictionThresholds.soft : capacity - capacity / 32
     }
 
+    /// Whether values can be read without a dictionary and without the disk.
+    package var holdsValuesInPlace: Bool {
+        dictionaries.all.isEmpty && !isCompressing && !hasColdValues
+    }
+
     var isCompressing: Bool {
         configuration.compression == .always
             || configuration.compression == .whenScarce && usedBytes > capacity / 3 * 2

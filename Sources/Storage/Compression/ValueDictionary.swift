@@ -16,6 +16,10 @@ package struct ValueDictionary: Sendable {
         id = grepvine_crc32c(0, content.bytes.baseAddress, content.bytes.count) & 0xff_ffff
     }
 
+    package init(copying other: ValueDictionary) {
+        (id, content) = (other.id, BlockDictionary(other.content.bytes))
+    }
+
     /// The memory in a `DictionaryTable`, which keeps a spare copy.
     var footprint: Int { content.footprint + content.bytes.count }
 

@@ -73,7 +73,8 @@ package final class MemorySegment: @unchecked Sendable {
 
     func makeMemo() -> RecordMemo? {
         memo
-            ?? MemorySegment(bytes: footprint / RecordMemo.ratio, usesHugePages: false).map {
+            ?? MemorySegment(bytes: RecordMemo.size(forSegmentOf: footprint), usesHugePages: false)
+            .map {
                 RecordMemo(mapping: memoMapping.storeIfNil($0))
             }
     }

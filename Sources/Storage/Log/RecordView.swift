@@ -1,3 +1,4 @@
+import CLinux
 import Glibc
 package import GrepvineDistCore
 
@@ -34,6 +35,16 @@ package struct RecordView {
         ContentType(rawValue: load(RecordLayout.contentType, as: UInt8.self))
     }
 
+    /// Whether the record is a user's string, whose bytes follow at `valueStart`.
+    @inline(__always)
+    package var isUncompressedString: Bool {
+        flags & (RecordLayout.isTombstone | RecordLayout.isCompressed | RecordLayout.isStub) == 0
+            && load(RecordLayout.contentType, as: UInt8.self) < Self.firstSpecialType
+    }
+
+    /// The lowest `ContentType` of internal records and collections. A literal can be inlined.
+    static var firstSpecialType: UInt8 { 11 }
+
     package var partition: Partition { RecordLayout.partition(flags) }
 
     package var clock: HybridTimestamp {
@@ -48,7 +59,7 @@ package struct RecordView {
     @inline(__always)
     var expiryMilliseconds: Int64 { expires ? load(keyEnd, as: Int64.self) : 0 }
 
-    private var expires: Bool { flags & RecordLayout.expires != 0 }
+    package var expires: Bool { flags & RecordLayout.expires != 0 }
 
     /// The offset just past the key, where the expiry or the value starts.
     private var keyEnd: Int { RecordLayout.headerSize + keyLength }
@@ -114,6 +125,9 @@ package struct RecordView {
             key: Key(Array(key)), version: version, kind: kind, expiry: expiry,
             contentType: contentType, value: Array(value))
     }
+
+    /// Starts loading the first 256 bytes.
+    package func prefetch() { for line in 0..<4 { grepvine_prefetch(start + 64 * line) } }
 
     /// Returns whether this record's key sorts before the other's in bytewise order.
     package func precedes(_ other: RecordView) -> Bool {

@@ -1,4 +1,5 @@
 import CLinux
+package import GrepvineDistCore
 
 /// A point-in-time view of one segment that any thread can read without locking.
 ///
@@ -39,6 +40,7 @@ package struct SegmentSnapshot: Sendable {
 
     /// Returns the record that starts at `offset`. If disk corruption has made its length unknown,
     /// returns a sentinel tombstone that extends past the end of the segment.
+    @inline(__always)
     package func record(at offset: Int) -> RecordView {
         precondition(
             offset >= 0 && offset < tail,
@@ -60,6 +62,38 @@ package struct SegmentSnapshot: Sendable {
     @inline(__always)
     package func prefetch(at offset: Int, lines: Int) {
         for line in 0..<lines { grepvine_prefetch(segment.base + offset + line &* 64) }
+    }
+
+    /// Returns the next live record of the partitions that starts before `end`, or the sentinel for
+    /// corruption. Advances `offset` past it, and adds up what compression saves along the way.
+    package func nextRecord(
+        from offset: inout Int, before end: Int, in partitions: borrowing PartitionSet,
+        savedBytes: inout Int
+    ) -> RecordView? {
+        var start = offset
+        defer { offset = start }
+        while start < end {
+            let record = record(at: start)
+            let (size, isDead) = (record.size, dead.contains(start))
+            // The distance lets memory deliver at its full rate while the values are searched.
+            prefetch(at: start &+ 4096, lines: 4)
+            if size > 320 { prefetch(at: start &+ 4096 &+ 256, lines: min(size / 64 - 3, 28)) }
+            start &+= size
+            if record.isCompressed { savedBytes += record.originalSize - size }
+            if !isDead && partitions.contains(record.partition)
+                || isCold && record.isCorruptSentinel
+            {
+                return record
+            }
+        }
+        return nil
+    }
+
+    /// Returns the start of the record that holds a byte, given the start of an earlier record.
+    package func recordStart(of byte: Int, from start: Int) -> Int {
+        var (offset, next) = (start, start)
+        while next <= byte { (offset, next) = (next, next + record(at: next).size) }
+        return offset
     }
 
     /// Returns the segment's memo, or nil if it cannot be mapped.

@@ -28,7 +28,7 @@ package struct ZoneMap: Sendable {
     /// The union of all zones.
     package private(set) var whole = Zone()
 
-    private static let zoneShift = 16
+    package static let zoneShift = 16
 
     @inline(__always)
     mutating func insert(_ record: RecordView, at offset: Int) {

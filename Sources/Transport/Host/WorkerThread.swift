@@ -22,6 +22,11 @@ package final class WorkerThread: @unchecked Sendable {
         precondition(code == 0, "pthread_create: error \(-code)")
     }
 
+    /// Returns nil if the system cannot create a thread.
+    package init?(ifPossible name: String, body: @escaping @Sendable () -> Void) {
+        guard Self.create(&thread, StartArguments(name, body)) == 0 else { return nil }
+    }
+
     /// Runs `body` on a new detached thread. Returns false, without running `body`, if the system
     /// cannot create a thread.
     package static func detach(_ name: String, body: @escaping @Sendable () -> Void) -> Bool {

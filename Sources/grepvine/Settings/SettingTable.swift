@@ -179,6 +179,11 @@ extension Setting {
             "Maximum grep queries that this node coordinates at once and, separately, searches of "
                 + "its own data running or queued. Further ones are rejected as overloaded."),
         Setting(
+            key: "grep.threads", .integer(ServerConfiguration.grepThreadsRange),
+            to: \.grepThreads, .limits, for: nodes,
+            "Threads that one grep query may use on each node. Default: the node's share of the "
+                + "CPUs, or one less than its share of a container's CPU limit; from 1 to 8."),
+        Setting(
             key: "max.memory", .bytes(ServerConfiguration.memoryRange), to: \.node.limits.maxMemory,
             .limits,
             for: nodes,

@@ -24,6 +24,9 @@ struct CaseFoldTableTests {
         }
         #expect(table.folded(0x212a) == 0x6b)
         #expect(table.folded(0x17f) == 0x73)
-        #expect((0..<128).allSatisfy { UInt32(table.ascii[$0]) == table.folded(UInt32($0)) })
+        for byte in UInt8.min...UInt8.max {
+            let expected: UInt32 = byte == 0 || byte.isPrintable ? table.folded(UInt32(byte)) : 0
+            #expect(UInt32(table.bytes[Int(byte)]) == expected)
+        }
     }
 }

@@ -34,7 +34,7 @@ struct IndexedDocuments {
                         value: values[number],
                         partition: Partition(number: UInt16(number % Partition.count))))
             }
-            return builder.finish(maxBytes: maxBytes, decode: { _ in ([], true) })
+            return builder.finish(maxBytes: { _ in maxBytes }, decode: { _ in ([], true) })
                 ?? SegmentIndexParts()
         }
     }
@@ -67,8 +67,10 @@ struct IndexedDocuments {
 
     /// Returns the numbers of the documents that may match a query.
     func candidates(_ query: GrepQuery) throws -> [Int] {
-        try withIndex { index in
-            let found = try TrigramPlan(query).candidates(among: [values.indices], in: index)
+        try withIndex { index -> [Int] in
+            let plan = try TrigramPlan(query)
+            if plan.rulesOut(index) { return [] }
+            let found = plan.candidates(among: [values.indices], in: index)
             return values.indices.filter(found.blocks.contains)
         }
     }
@@ -77,23 +79,18 @@ struct IndexedDocuments {
 struct InvalidIndexError: Error {}
 
 extension SegmentIndexParts {
+    var size: Int { all.reduce(0) { $0 + $1.count } }
+
     func withIndex<Result>(_ body: (TrigramIndexView?) throws -> Result) rethrows -> Result {
-        try header.withUnsafeBytes { facts in
-            try slices.withUnsafeBytes { slices in
-                try documents.withUnsafeBytes { documents in
-                    try dictionary.withUnsafeBytes { dictionary in
-                        try postings.withUnsafeBytes { postings in
-                            try body(
-                                TrigramIndexView(
-                                    header: IndexSection(facts), documents: IndexSection(documents),
-                                    slices: IndexSection(slices),
-                                    dictionary: IndexSection(dictionary),
-                                    postings: IndexSection(postings)))
-                        }
-                    }
-                }
-            }
+        // Each section has its own allocation, so that a sanitizer sees a read beyond it.
+        let sections = all.map { bytes -> UnsafeMutableRawBufferPointer in
+            let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: bytes.count, alignment: 8)
+            bytes.withUnsafeBytes { copy.copyMemory(from: $0) }
+            return copy
         }
+        defer { for section in sections { section.deallocate() } }
+        return try body(
+            TrigramIndexView(sections: { IndexSection(UnsafeRawBufferPointer(sections[$0])) }))
     }
 }
 
@@ -129,14 +126,14 @@ enum ReferenceCaseFold {
     }
 
     /// Returns the trigrams of complete lines, with a line feed added at both ends.
-    static func trigrams(_ lines: [UInt8]) -> Set<Trigram> {
+    static func trigrams(_ lines: [UInt8]) -> Set<Gram> {
         let text = [10] + ReferenceCaseFold.text(lines) + (lines.last == 10 ? [] : [10])
-        guard text.count >= 3 else { return [] }
-        return Set(
-            (0..<text.count - 2).filter { text[$0 + 1] != 10 }.map {
-                Trigram(
-                    bits: UInt32(text[$0]) << 16 | UInt32(text[$0 + 1]) << 8
-                        | UInt32(text[$0 + 2]))
-            })
+        var found: Set<Gram> = []
+        for start in text.indices where Gram.hasTrigram(text, at: start) {
+            var bits: UInt64 = 0
+            for byte in text[start..<start + 3].reversed() { bits = bits << 8 | UInt64(byte) }
+            found.insert(Gram(bits: bits))
+        }
+        return found
     }
 }

@@ -15,30 +15,27 @@ struct SegmentIndexTests {
     }
 
     @Test(
-        "a trigram lists the blocks that contain it, and no others if the index has room",
+        "a trigram selects the blocks that contain it, and few others if the index has room",
         arguments: 1...2 as ClosedRange, [Int.max, 0])
-    func lists(seed: UInt64, maxBytes: Int) throws {
+    func rows(seed: UInt64, maxBytes: Int) throws {
         let documents = Self.documents(seed).map { Array(String(decoding: $0, as: UTF8.self).utf8) }
         let indexed = IndexedDocuments(documents, maxBytes: maxBytes)
         try indexed.withIndex { index in
-            var expected: [Trigram: Set<Int>] = [:]
+            var expected: [Gram: Set<Int>] = [:]
             for (block, range) in documents.indices.flatMap({ indexed.blocks(of: $0, in: index) }) {
                 for trigram in ReferenceCaseFold.trigrams(Array(indexed.bytes[range])) {
                     expected[trigram, default: []].insert(block)
                 }
             }
-            var folded = 0
+            var falsePositives = 0
             for (trigram, blocks) in expected {
-                let list = try #require(index.list(of: trigram))
                 var set = BlockSet(blockCount: index.blockCount, [0..<index.blockCount])
-                #expect(list.intersect(&set, index.postings))
+                CandidateFilter(index).keep([trigram], in: &set)
                 #expect(blocks.allSatisfy(set.contains))
-                if list.encoding == .folded { folded += 1 }
-                if list.encoding == .deltas || list.encoding == .bitmap {
-                    #expect(set.count == blocks.count)
-                }
+                falsePositives += set.count - blocks.count
             }
-            #expect((folded == 0) == (maxBytes == .max))
+            let limit = expected.count * index.blockCount / 20
+            if maxBytes == .max { #expect(falsePositives < limit) }
         }
     }
 
@@ -70,7 +67,7 @@ struct SegmentIndexTests {
         }
         let maxBytes = documents.count * 200 / 6
         let indexed = IndexedDocuments(documents, maxBytes: maxBytes)
-        #expect(indexed.parts.all.reduce(0) { $0 + $1.count } <= maxBytes + maxBytes / 50)
+        #expect(indexed.parts.size <= maxBytes + maxBytes / 50)
         let found = try indexed.candidates(GrepQuery("was declined"))
         #expect(Set(found).isSuperset(of: stride(from: 0, to: documents.count, by: 100)))
         #expect(found.count < 2 * 120)
@@ -112,40 +109,26 @@ struct SegmentIndexTests {
         }
     }
 
-    @Test("a block of random data is a candidate for trigrams that were not indexed in it")
-    func noise() throws {
+    @Test(
+        "an index of random data keeps to its budget, or to a quarter of the data if it has none",
+        arguments: [UInt8(0)...255, UInt8(48)...90], [0, 12_000])
+    func noise(alphabet: ClosedRange<UInt8>, maxBytes: Int) {
         var random = SeededGenerator(seed: 3)
-        var documents = (0..<40).map { _ in Array(repeating: UInt8(ascii: "a"), count: 250) }
-        let digits = Array("0123456789abcdefghijklmnopqrstuvwxyz+/:;,.-_#!$%&()=?".utf8)
-        documents.insert(
-            (0..<6000).map { _ in UInt8.random(in: 11...255, using: &random) }, at: 20)
-        documents.insert(
-            (0..<6000).map { _ in digits.randomElement(using: &random) ?? 0 }, at: 30)
-        documents.append((0..<100).map { _ in UInt8.random(in: 11...255, using: &random) })
-        let indexed = IndexedDocuments(documents)
-        #expect(try indexed.candidates(GrepQuery("needle")) == [30])
-        #expect(try indexed.candidates(GrepQuery("приветы")) == [20, 30, 42])
-        #expect(try indexed.candidates(GrepQuery(#"\x01\x02\x03"#)) == [20, 30, 42])
-    }
-
-    @Test("no index is built of text that changes between the passes", arguments: [true, false])
-    func changedText(changes: Bool) {
-        var texts = ["some text", changes ? "some test" : "some text"]
-        let parts = [UInt8](repeating: 0, count: 64).withUnsafeBytes { segment in
-            var builder = SegmentIndexBuilder(segment, sliceSize: 256)
-            builder.add(
-                IndexInput(record: 0..<64, key: 8..<9, value: nil, partition: Partition(number: 0)))
-            return builder.finish(
-                maxBytes: .max, decode: { _ in (Array(texts.removeFirst().utf8), true) })
+        let documents: [[UInt8]] = (0..<100).map { _ in
+            (0..<300).map { _ in UInt8.random(in: alphabet, using: &random) }
         }
-        #expect((parts == nil) == changes)
+        let indexed = IndexedDocuments(documents, maxBytes: maxBytes)
+        if maxBytes == 0 {
+            #expect(indexed.parts.rows.count <= indexed.bytes.count / 4)
+        } else {
+            #expect(indexed.parts.size <= maxBytes + 128)
+        }
     }
 
     @Test("an empty segment has an empty index")
     func empty() throws {
         try IndexedDocuments([[UInt8]]()).withIndex { index in
             #expect(index.blockCount == 0)
-            #expect(index.trigramCount == 0)
             #expect(index.slice(0) == nil)
             #expect(index.document(0) == nil)
             let needle = try TrigramPlan(GrepQuery("needle")).candidates(among: [0..<0], in: index)
@@ -157,9 +140,11 @@ struct SegmentIndexTests {
     @Test("reading a corrupt index terminates and stays in bounds", arguments: 1...3 as ClosedRange)
     func corrupted(seed: UInt64) throws {
         var random = SeededGenerator(seed: seed)
-        let intact = IndexedDocuments(Self.documents(seed, 20), maxBytes: seed == 1 ? .max : 0)
-            .parts
-        let plans = try ["foo", "(a|b)+c", "привет", "^int"].map { try TrigramPlan(GrepQuery($0)) }
+        let documents = Self.documents(seed, 20) + [Array("4bf92f3577b34da6".utf8)]
+        var intact = IndexedDocuments(documents, maxBytes: seed == 1 ? .max : 0).parts
+        if seed == 3 { intact.unreadable = [1, 0, 0, 0] }
+        let patterns = ["foo", "(a|b)+c", "привет", "^int", "4bf92f3577b34da6|bar"]
+        let plans = try patterns.map { try TrigramPlan(GrepQuery($0)) }
         var opened = 0
         for _ in 0..<400 {
             var parts = intact
@@ -168,6 +153,7 @@ struct SegmentIndexTests {
                 guard let index else { return }
                 opened += 1
                 for plan in plans {
+                    _ = plan.rulesOut(index)
                     _ = plan.candidates(among: [0..<index.documentCount], in: index)
                 }
                 for block in 0..<min(index.blockCount, 100) {
@@ -185,7 +171,7 @@ extension SegmentIndexParts {
     /// Changes, removes or appends one byte in a random section.
     fileprivate mutating func corrupt(_ random: inout SeededGenerator) {
         let fields: [WritableKeyPath<SegmentIndexParts, [UInt8]>] = [
-            \.header, \.slices, \.documents, \.dictionary, \.postings,
+            \.header, \.slices, \.documents, \.presentTerms, \.commonTerms, \.rows, \.unreadable,
         ]
         let field = fields[Int.random(in: 0..<fields.count, using: &random)]
         guard !self[keyPath: field].isEmpty else { return }

@@ -26,6 +26,7 @@ struct TrigramPlanTests {
         ("foo|ba", "", "scan"), ("ab", "", "scan"), ("", "", "scan"), ("foo", "v", "scan"),
         ("(foo)?", "", "scan"), ("(foo)*bar?", "", "scan"), ("[a-z]{5}", "", "scan"),
         ("a\\wb\\wc", "", "scan"), ("^$", "", "scan"), ("^a", "", "scan"),
+        ("ab\\x01cd", "", "scan"),
     ]
 
     @Test("a plan requires the strings that every match contains")
@@ -94,6 +95,7 @@ struct TrigramPlanTests {
         let plan = try TrigramPlan(query)
         return try indexed.withIndex { index in
             let candidates = plan.candidates(among: [documents.indices], in: index).blocks
+            if plan.rulesOut(index) { #expect(candidates.isEmpty) }
             guard candidates.count < index.blockCount else { return 0 }
             var matcher = try LineMatcher(query)
             for (number, document) in documents.enumerated() {

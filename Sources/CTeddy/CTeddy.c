@@ -1,0 +1,107 @@
+#include "CTeddy.h"
+
+#define INLINE static inline __attribute__((always_inline))
+
+void grepvine_teddy_init(grepvine_teddy *teddy, const uint8_t *tables, uint8_t length) {
+    *teddy = (grepvine_teddy){tables, tables + 256 * length, length};
+    for (int entry = 0; entry < 256 * length; entry++) {
+        if (!tables[entry]) continue;
+        teddy->nibbles[entry >> 8][0][entry & 15] |= tables[entry];
+        teddy->nibbles[entry >> 8][1][entry >> 4 & 15] |= tables[entry];
+    }
+}
+
+void grepvine_teddy_add_probe(grepvine_teddy *teddy, uint8_t offset) {
+    teddy->offsets[teddy->probe_count++] = offset;
+}
+
+INLINE int starts_with_sequence(const grepvine_teddy *teddy, const uint8_t *text, long count) {
+    uint8_t alive = 0xff;
+    for (long offset = 0; alive && offset < count; offset++) {
+        alive &= teddy->accepting[offset * 256 + text[offset]];
+        if (alive & teddy->ending[offset]) return 1;
+    }
+    return 0;
+}
+
+INLINE long find_bytewise(const grepvine_teddy *teddy, const uint8_t *text, long at, long count) {
+    while (at < count && !starts_with_sequence(teddy, text + at, count - at)) at++;
+    return at < count ? at : count;
+}
+
+#if defined(__x86_64__)
+#include <immintrin.h>
+#define WIDTH 32
+#define HAS_VECTORS __builtin_cpu_supports("avx2")
+#define TARGET __attribute__((target("avx2")))
+#define LOOK_UP(table, indexes) \
+    _mm256_shuffle_epi8(_mm256_broadcastsi128_si256(_mm_loadu_si128((const void *)table)), indexes)
+#elif defined(__aarch64__)
+#include <arm_neon.h>
+#define WIDTH 16
+#define HAS_VECTORS 1
+#define TARGET
+#define LOOK_UP(table, indexes) vqtbl1q_u8(vld1q_u8(table), indexes)
+#endif
+
+#ifdef WIDTH
+typedef uint8_t vector __attribute__((ext_vector_type(WIDTH), aligned(1), may_alias));
+typedef _Bool vector_bits __attribute__((ext_vector_type(WIDTH)));
+
+// Like `memchr`, the loop reads beyond the text but not beyond its last page. Those bytes cannot
+// change the result, and short texts need no second loop.
+#define UNCHECKED __attribute__((no_sanitize("address", "thread")))
+
+#define LANES(alive) \
+    __builtin_bit_cast(unsigned _BitInt(WIDTH), __builtin_convertvector(alive, vector_bits))
+enum { prefetch_distance = 2048 };
+
+// Returns the sequences that may start at each of `WIDTH` places, judging by one of their offsets.
+TARGET UNCHECKED INLINE vector test(const grepvine_teddy *teddy, const uint8_t *text, int offset) {
+    vector bytes = *(const vector *)(text + offset);
+    return (vector)LOOK_UP(teddy->nibbles[offset][0], bytes & 15)
+        & (vector)LOOK_UP(teddy->nibbles[offset][1], bytes >> 4);
+}
+
+TARGET UNCHECKED INLINE long find_with(
+    int probes, const grepvine_teddy *teddy, const uint8_t *text, long count) {
+    long readable = count + (-(uintptr_t)(text + count) & 4095);
+    long limit = readable - teddy->length - WIDTH + 2, at = 0;
+    for (limit = limit < count ? limit : count; at < limit; at += WIDTH) {
+        if (at < count - prefetch_distance) __builtin_prefetch(text + at + prefetch_distance);
+        vector alive = 0xff;
+        for (int probe = 0; probe < probes; probe++) {
+            alive &= test(teddy, text + at, teddy->offsets[probe]);
+        }
+        uint32_t lanes = LANES(alive);
+        if (__builtin_expect(lanes == 0, 1)) continue;
+        // Runs of a class pass the probes in many places, which are cheaper to test together.
+        for (int offset = 0; offset < teddy->length && (lanes & (lanes - 1)); offset++) {
+            alive &= test(teddy, text + at, offset);
+            lanes = LANES(alive);
+        }
+        for (; lanes != 0; lanes &= lanes - 1) {
+            long start = at + __builtin_ctz(lanes);
+            if (starts_with_sequence(teddy, text + start, count - start)) return start;
+        }
+    }
+    return find_bytewise(teddy, text, at, count);
+}
+
+TARGET UNCHECKED static long find_with_vectors(
+    const grepvine_teddy *teddy, const uint8_t *text, long count) {
+    switch (teddy->probe_count) {
+    case 1: return find_with(1, teddy, text, count);
+    case 2: return find_with(2, teddy, text, count);
+    case 3: return find_with(3, teddy, text, count);
+    default: return find_with(4, teddy, text, count);
+    }
+}
+#endif
+
+long grepvine_teddy_find(const grepvine_teddy *teddy, const void *text, long count) {
+#ifdef WIDTH
+    if (HAS_VECTORS) return find_with_vectors(teddy, text, count);
+#endif
+    return find_bytewise(teddy, text, 0, count);
+}

@@ -1,0 +1,28 @@
+// The inner loop of `Prefilter`. It is written in C because Swift has no byte shuffle, and cannot
+// choose instructions at run time.
+#include <stdint.h>
+
+enum { grepvine_teddy_max_probes = 4, grepvine_teddy_max_length = 64 };
+
+// Up to eight sequences of byte sets. Each has one bit in every byte of the tables.
+typedef struct {
+    // For each offset, 256 entries: the sequences that accept a byte there, or are shorter.
+    const uint8_t *_Nonnull accepting;
+    // For each offset, the sequences that end there.
+    const uint8_t *_Nonnull ending;
+    // The length of the longest sequence, and the offsets that the vector loop tests first.
+    uint8_t length, probe_count, offsets[grepvine_teddy_max_probes];
+    // For each offset, `accepting` by the low and by the high nibble of a byte.
+    uint8_t nibbles[grepvine_teddy_max_length][2][16];
+} grepvine_teddy;
+
+// `tables` holds `accepting` and then `ending`, and must outlive `teddy`.
+void grepvine_teddy_init(
+    grepvine_teddy *_Nonnull teddy, const uint8_t *_Nonnull tables, uint8_t length);
+
+// Makes the vector loop test one more offset.
+void grepvine_teddy_add_probe(grepvine_teddy *_Nonnull teddy, uint8_t offset);
+
+// Returns the offset of the first sequence that lies within `count` bytes, or `count`.
+long grepvine_teddy_find(
+    const grepvine_teddy *_Nonnull teddy, const void *_Nonnull text, long count);

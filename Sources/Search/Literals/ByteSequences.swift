@@ -1,0 +1,83 @@
+/// Alternative sequences of byte sets, such as the eight sets of `[0-9]{3}-[0-9]{4}`.
+struct ByteSequences: Equatable, Sendable {
+    private(set) var sequences: [[ByteSet]]
+    /// The first two bytes of the scalars that are longer than others of their class, such as the
+    /// Arabic digits in `\d`. A match that has one need not contain any of `sequences`. Listing
+    /// every combination of lengths instead would take exponential space.
+    private(set) var exceptions: [ByteSet] = []
+
+    /// The sequence of no bytes, which every text contains.
+    static let empty = ByteSequences([[]])
+    static let maxCount = 64
+
+    init(_ sequences: [[ByteSet]]) { self.sequences = sequences }
+
+    /// Creates the sequences of the literals' first bytes.
+    init(literals: [Literal]) {
+        sequences = literals.map { Array($0.byteSets.prefix(Prefilter.maxLength)) }
+    }
+
+    /// Returns nil if the set is empty, or has so much of ASCII that it selects nothing.
+    init?(_ set: ScalarSet) {
+        guard let lowest = set.ranges.first.flatMap({ Unicode.Scalar($0.lowerBound) }),
+            let shortest = ByteSet.covering(set, length: UTF8.width(lowest)), shortest[0].count < 80
+        else { return nil }
+        sequences = [shortest]
+        for length in stride(from: shortest.count + 1, through: 4, by: 1) {
+            addExceptions(ByteSet.covering(set, length: length, maxOffsets: 2) ?? [])
+        }
+    }
+
+    /// Returns nil if a part is nil, or the sequences are too many.
+    init?(unionOf parts: some Sequence<ByteSequences?>) {
+        sequences = []
+        for part in parts {
+            guard let part, sequences.count + part.sequences.count <= Self.maxCount else {
+                return nil
+            }
+            sequences += part.sequences.filter { !sequences.contains($0) }
+            addExceptions(part.exceptions)
+        }
+    }
+
+    /// Returns all concatenations, or nil if they are too many or too long.
+    func followed(by other: ByteSequences) -> ByteSequences? {
+        let (left, right) = (sequences.count, other.sequences.count)
+        guard left * right <= max(left, right, Prefilter.bucketCount) else { return nil }
+        var product = self
+        product.sequences = sequences.flatMap { head in other.sequences.map { head + $0 } }
+        product.addExceptions(other.exceptions)
+        return product.sequences.allSatisfy { $0.count <= Prefilter.maxLength } ? product : nil
+    }
+
+    private mutating func addExceptions(_ sets: [ByteSet]) {
+        guard !sets.isEmpty else { return }
+        exceptions = exceptions.isEmpty ? sets : zip(exceptions, sets).map { $0.union($1) }
+    }
+
+    var bytes: ByteSet { (sequences + [exceptions]).joined().reduce(ByteSet()) { $0.union($1) } }
+
+    /// The estimated fraction of offsets in typical text at which a sequence starts. Similar bytes
+    /// tend to cluster, so a repeated set counts as a factor of at least one half.
+    var frequency: Double {
+        (exceptions.isEmpty ? sequences : sequences + [exceptions]).reduce(0) { sum, sets in
+            let factors = sets.indices.lazy.map {
+                max(sets[..<$0].contains(sets[$0]) ? 0.5 : 0, sets[$0].frequency)
+            }
+            return sum + factors.reduce(1, *)
+        }
+    }
+
+    /// The sequences merged into `Prefilter.bucketCount` or fewer, which accept at least as much.
+    var buckets: [[ByteSet]] {
+        let count = min(sequences.count, Prefilter.bucketCount - (exceptions.isEmpty ? 0 : 1))
+        let sorted = sequences.sorted { $0.count < $1.count }
+        let merged = (0..<count).map { bucket in
+            let members = bucket * sorted.count / count..<(bucket + 1) * sorted.count / count
+            return sorted[members].reduce(sorted[members.lowerBound]) { sets, other in
+                zip(sets, other).map { $0.union($1) }
+            }
+        }
+        return exceptions.isEmpty ? merged : merged + [exceptions]
+    }
+}

@@ -1,0 +1,36 @@
+/// The bytes that can be part of a match. Any other byte bounds the text that the automata must
+/// read around a prefilter's candidate, however long its line is.
+struct MatchAlphabet: Sendable {
+    /// All bytes outside ASCII are members, so that no bound lies within a scalar.
+    private var members = ByteSet(0x80...0xff)
+
+    /// With more members, the bounds would seldom be nearer than the ends of the line.
+    private static let maxMembers = 128 + 80
+
+    init?(_ syntax: RegexAST) {
+        add(syntax)
+        guard members.count <= Self.maxMembers, !members.contains(10) else { return nil }
+    }
+
+    private mutating func add(_ syntax: RegexAST) {
+        switch syntax {
+        case .empty, .look: break
+        case .scalars(let set):
+            if let ascii = ByteSet.covering(set, length: 1) { members = members.union(ascii[0]) }
+        case .concatenation(let items), .alternation(let items): for item in items { add(item) }
+        case .repetition(let item, _, _, _): add(item)
+        }
+    }
+
+    /// Returns the run of members around the one at `offset`, and the line's next byte on each
+    /// side. Searched as a line, that range has the same non-empty matches as it has in place.
+    func context(of offset: Int, in text: UnsafeRawBufferPointer, _ lines: Range<Int>) -> Range<Int>
+    {
+        var (start, end) = (offset, offset + 1)
+        while start > lines.lowerBound, unsafe members.contains(text[start - 1]) { start -= 1 }
+        while end < lines.upperBound, unsafe members.contains(text[end]) { end += 1 }
+        if start > lines.lowerBound, unsafe text[start - 1] != 10 { start -= 1 }
+        if end < lines.upperBound, unsafe text[end] != 10 { end += 1 }
+        return start..<end
+    }
+}
