@@ -53,7 +53,7 @@ SETUPS = {
         lambda n: n * 10, 1),
 }
 # A pattern with too many states for a DFA. It takes seconds for each megabyte of letters.
-EXPENSIVE = "[a-m].{1000}.{1000}.{%d}[n-z]{40}"
+EXPENSIVE = "[a-m].{1000}.{1000}.{%d}[^a-m]{40}"
 FILLER = "time=2026-12-27T10:15:00Z level=info service=checkout message=request finished, "
 # The number of requests in a round, by pipeline depth. A round takes less than half a second.
 REQUESTS = {16: 100_000, 1: 16_000}
@@ -164,7 +164,7 @@ class PacedWriter:
 def grepping(cluster):
     """Keeps the search threads busy with greps that have to scan every document."""
     load(cluster, 16, 3 * KEYS, 1000)
-    return repeating(lambda: cluster.run("grep", "-c", r"\w+\s+\w+\s+\d{20}"), pause=0)
+    return repeating(lambda: cluster.run("grep", "-c", r"\w+\s+\w+\s+[^a-z]{20}"), pause=0)
 
 
 @contextlib.contextmanager

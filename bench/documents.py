@@ -95,8 +95,8 @@ def compare(rounds, functions, *arguments):
 class Nodes:
     """A cluster of one build that holds the documents."""
 
-    def __init__(self, stack, binary, count, commands, flags=("--max-memory", "2g")):
-        self.cluster = comparison.start_nodes(stack, binary, count, *flags)
+    def __init__(self, stack, binary, count, commands, flags=("--max-memory", "2g"), core_count=1):
+        self.cluster = comparison.start_nodes(stack, binary, count, *flags, core_count=core_count)
         self.members = self.cluster.members
         self.link = http.client.HTTPConnection(HOST, self.members[1 % count].http, timeout=300)
         stack.callback(self.link.close)

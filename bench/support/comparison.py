@@ -61,9 +61,9 @@ def print_versions(options, programs):
 
 
 @contextlib.contextmanager
-def on_server_core():
-    """Pins the processes that start in the block to the first core, and later ones to the last."""
-    os.sched_setaffinity(0, CORES[:1])
+def on_server_core(count=1):
+    """Pins the processes that start in the block to the first cores, later ones to the last."""
+    os.sched_setaffinity(0, CORES[:count])
     try:
         yield
     finally:
@@ -80,10 +80,10 @@ def enter_network_namespace():
     require("ip", "link", "set", "lo", "up")
 
 
-def start_nodes(stack, binary, count, *flags, **options):
-    """Returns a healthy cluster on the servers' core, which `stack` stops on exit."""
+def start_nodes(stack, binary, count, *flags, core_count=1, **options):
+    """Returns a healthy cluster on the servers' cores, which `stack` stops on exit."""
     cluster = stack.enter_context(Cluster(*flags, binary=binary, timeout=300, **options))
-    with on_server_core():
+    with on_server_core(core_count):
         cluster.add(count)
     cluster.await_healthy()
     cluster.await_sync()
