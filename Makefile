@@ -66,7 +66,7 @@ install: release ## install the binary, manual page and shell completions under 
 	Scripts/install.sh "$(RELEASED)/grepvine" "$(DESTDIR)$(PREFIX)"
 
 dist: release ## build the release archive, the Debian package and their checksums in dist/
-	@Scripts/install-packages.sh binutils dpkg-dev
+	@Scripts/install-packages.sh binutils dpkg-dev libdeflate-tools
 	Scripts/dist.sh "$(RELEASED)" dist
 
 test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests

@@ -104,8 +104,10 @@ build_archive() {
     install_files "$scratch/static" "$scratch/$name"
     install -m 644 LICENSE "$documents"
     install_notices "$documents" $libraries
+    # libdeflate writes the same format as gzip, a few per cent smaller.
     tar --create --directory "$scratch" --format=ustar --sort=name --mtime="@$SOURCE_DATE_EPOCH" \
-        --owner=0 --group=0 --numeric-owner "$name" | gzip -9n >"$scratch/out/$name.tar.gz"
+        --owner=0 --group=0 --numeric-owner "$name" \
+        | libdeflate-gzip -12 >"$scratch/out/$name.tar.gz"
     local bytes
     bytes=$(stat --format=%s "$scratch/out/$name.tar.gz")
     ((bytes <= max_archive_bytes)) \
