@@ -58,6 +58,8 @@ struct DocumentScanner {
     private let isUnfiltered: Bool
     private let maxBytes: UInt64
     private let maxLines: Int
+    /// While most strings match, `rulesOut` would only search them a second time.
+    private var consecutiveMatches = 0
     private var bytesUntilPoll = Self.pollInterval
     /// The bytes to visit before the scan is interrupted once, to continue on several threads.
     var bytesUntilLong = Int.max
@@ -170,7 +172,9 @@ struct DocumentScanner {
     mutating func rulesOut(
         _ record: RecordView, of segment: borrowing SegmentSnapshot, forms: ValueForms
     ) -> Bool {
-        guard !segment.isCold, record.isUncompressedString, work.scannedBytes < maxBytes else {
+        guard consecutiveMatches < 2, !segment.isCold, record.isUncompressedString,
+            work.scannedBytes < maxBytes
+        else {
             return false
         }
         let value = UnsafeRawBufferPointer(
@@ -178,6 +182,7 @@ struct DocumentScanner {
         guard prefilter?.rulesOut(value, forms: forms) == true else { return false }
         work.scannedBytes &+= UInt64(truncatingIfNeeded: record.originalSize)
         work.documents &+= 1
+        consecutiveMatches = 0
         if isSampling { learn(from: value) }
         return true
     }
@@ -221,6 +226,7 @@ struct DocumentScanner {
             if let slices { countLines(in: slices, of: value) } else {
                 matcher.count(in: value, upTo: maxLines)
             }
+        consecutiveMatches = lineCount > 0 ? consecutiveMatches + 1 : 0
         guard lineCount > 0, !hasFilter || matcher.passesFilter(value.bytes)
         else { return nil }
         guard countsInPlace else { return MatchedDocument(record: record, lineCount: lineCount) }
