@@ -267,7 +267,7 @@ def report_greps(names, queries, times, hits, goals):
         row = times[query.name]
         if "ClickHouse" not in row:
             continue
-        limit = max(1.5 * row["ripgrep"], 7.5) if "ripgrep" in row else row["ClickHouse"]
+        limit = max(row["ripgrep"], 7.5) if "ripgrep" in row else row["ClickHouse"]
         goals.at_most(f"{query.name}, at rest (ms)", row["grepvine"], limit)
         goals.at_most(f"{query.name}, under writes (ms)", row["grepvine writes"], limit)
         if query.is_rare and "old" in row:
