@@ -49,7 +49,7 @@ static inline grepvine_vector grepvine_lowercased(const void *start) {
 }
 
 // Starts loading a cache line. The address need not be valid.
-static inline void grepvine_load_soon(const void *address) { __builtin_prefetch(address); }
+static inline void grepvine_prefetch_line(const void *address) { __builtin_prefetch(address); }
 
 // The offset of the first `byte` in `count` bytes, or `count`. The C library has wider vectors.
 static inline long grepvine_offset_of(const void *start, uint8_t byte, long count) {

@@ -1,8 +1,8 @@
 import GrepvineDistCore
 import GrepvineSearch
-import GrepvineStorage
 
 @testable import GrepvineScan
+@testable import GrepvineStorage
 
 /// A record store with trigram indexing and search, all run on the calling thread.
 final class SearchFixture {
@@ -80,6 +80,16 @@ final class SearchFixture {
         while let order = store.nextToIndex() {
             tasks.append(TrigramIndexTask(order: order, blockSize: blockSize))
             finishOne()
+        }
+    }
+
+    /// Also indexes the segments that are too small to be eligible.
+    func indexEverySegment(blockSize: Int) {
+        for segment in store.snapshot() {
+            let number = store.segments.states.firstIndex { $0.serial == segment.serial } ?? 0
+            let job = SegmentIndexingJob(snapshot: segment, number: number, serial: segment.serial)
+            let report = TrigramIndexTask(order: job, blockSize: blockSize).run()
+            if let index = report.index { _ = store.attach(index, to: job) }
         }
     }
 

@@ -22,14 +22,7 @@ struct CompressedSearchTests {
         stored.set("escaped", Array(#"{"text":"\#(filler) Zo\u00eb"}"#.utf8))
         for number in 0..<100 { stored.set(Key("other\(number)"), Array(lines[number].utf8)) }
         stored.compressAll()
-        // The store would not index segments as small as these.
-        for segment in stored.store.snapshot() where compresses {
-            let serial = segment.serial
-            let number = stored.store.segments.states.firstIndex { $0.serial == serial } ?? 0
-            let job = SegmentIndexingJob(snapshot: segment, number: number, serial: serial)
-            let report = TrigramIndexTask(order: job, blockSize: 512).run()
-            if let index = report.index { _ = stored.store.attach(index, to: job) }
-        }
+        if compresses { stored.indexEverySegment(blockSize: 512) }
         return fixture
     }
 

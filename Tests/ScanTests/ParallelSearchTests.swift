@@ -80,14 +80,7 @@ struct ParallelSearchTests {
         }
         precondition(records.isEmpty)
         if compresses { fixture.compressAll() }
-        // The store would not index segments as small as the compressed ones.
-        for segment in fixture.store.snapshot() {
-            let serial = segment.serial
-            let number = fixture.store.segments.states.firstIndex { $0.serial == serial } ?? 0
-            let job = SegmentIndexingJob(snapshot: segment, number: number, serial: serial)
-            let report = TrigramIndexTask(order: job, blockSize: 8192).run()
-            if let index = report.index { _ = fixture.store.attach(index, to: job) }
-        }
+        fixture.indexEverySegment(blockSize: 8192)
         return fixture
     }
 

@@ -48,8 +48,8 @@ extension GrepCoordinator {
             hashSeed: replica.store.configuration.seed, now: context.now.instant)
         (stream.pendingRequest, stream.span) = (request, context.currentSpan)
         streams[id] = stream
-        // A scan that only memory limits takes as long for a third of a node's partitions as for
-        // all of them, so dividing it would multiply the work (design decision 0139).
+        // A scan that is limited by memory bandwidth takes as long for a third of a node's
+        // partitions as for all, so dividing it would multiply the work (design decision 0139).
         let prefersLocal =
             !context.configuration.indexesForGrep && hasPrefilter && query.grouping == nil
             && !query.filter.examinesContent && maxBytes(for: query, context) == nil

@@ -72,7 +72,7 @@ import CVectors
         var length = 0
         for case .bytes(let range) in blocks[members(of: group + 1)] {
             for line in 0..<4 {
-                unsafe grepvine_load_soon(segment.address(Int(range.lowerBound) + 64 * line))
+                unsafe grepvine_prefetch_line(segment.address(Int(range.lowerBound) + 64 * line))
             }
         }
         for number in members(of: group) {

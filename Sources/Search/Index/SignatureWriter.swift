@@ -89,7 +89,7 @@ struct TermCounts {
 
     @inline(__always)
     private mutating func set(_ bits: UInt8, at offset: Int) {
-        unsafe grepvine_load_soon(UnsafeRawBufferPointer(rows).address(offset))
+        unsafe grepvine_prefetch_line(UnsafeRawBufferPointer(rows).address(offset))
         let due = exchange(&delayed[writes & (delayed.count - 1)], with: (offset, bits))
         // The buffer ends after the last row.
         unsafe rows[due.offset] |= due.bits

@@ -68,7 +68,7 @@ package struct TrigramIndexView: Sendable {
         while next < end, found.count < limit {
             // The entries of few candidates are far apart, so some are requested in advance.
             while loading < 12, let document = candidates.first(in: ahead..<end) {
-                unsafe grepvine_load_soon(
+                unsafe grepvine_prefetch_line(
                     documentTable.bytes.address(document * Self.documentBytes))
                 (ahead, loading) = (min(end, document + 1), loading + 1)
             }

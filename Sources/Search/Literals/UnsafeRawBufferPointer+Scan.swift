@@ -77,12 +77,6 @@ extension SIMDMask where Storage == SIMD16<Int8> {
     @inline(__always)
     var bytes: SIMD16<UInt8> { unsafe unsafeBitCast(self, to: SIMD16<UInt8>.self) }
 
-    @inline(__always)
-    var isEmpty: Bool {
-        let words = unsafe unsafeBitCast(self, to: SIMD2<UInt64>.self)
-        return words.x | words.y == 0
-    }
-
     /// The mask as 16 bits, with the first lane in the lowest.
     @inline(__always)
     var bits: UInt32 {
