@@ -3,7 +3,7 @@ package enum ServerVersion {
     /// The version of Grepvine. A release sets it with `date` (docs/internals/releasing.md).
     package static let version = "0.1.0"
     /// The day of the release, for the manual page.
-    package static let date = "2026-12-26"
+    package static let date = "2026-12-30"
     /// The Redis version whose commands and replies the Redis front end follows. Client
     /// libraries check it: redis-py refuses client-side caching below 7.4.
     package static let redisVersion = "7.4.0"

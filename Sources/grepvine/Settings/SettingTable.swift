@@ -182,7 +182,7 @@ extension Setting {
             key: "grep.threads", .integer(ServerConfiguration.grepThreadsRange),
             to: \.grepThreads, .limits, for: nodes,
             "Threads that one grep query may use on each node. Default: the node's share of the "
-                + "CPUs, or one less than its share of a container's CPU limit; from 1 to 8."),
+                + "CPUs, or one less than its share of a container's CPU limit, but at most 8."),
         Setting(
             key: "max.memory", .bytes(ServerConfiguration.memoryRange), to: \.node.limits.maxMemory,
             .limits,
