@@ -37,11 +37,14 @@ RELEASED = $(CURDIR)/.build/release
 # any order, and the Swift compiler uses only its last -sanitize, so the last one names both.
 FUZZ_FLAGS = --scratch-path .build/fuzz --sanitize address --sanitize fuzzer \
 	-Xswiftc -sanitize=address,fuzzer --disable-index-store $(DEBUG_INFO)
+RACE_FLAGS = --scratch-path .build/races --sanitize thread --disable-index-store $(DEBUG_INFO) \
+	$(addprefix -Xswiftc ,$(WHOLE_MODULES))
 FORMATTED = Package.swift $(wildcard Sources Plugins Tests Snippets Examples bench)
 
 .DEFAULT_GOAL := help
 .PHONY: help deps build release install release-all test thorough-test lint format sim model fuzz \
-	check demo dist system-test docs bench dashboard grep-parity portable-test clean
+	check demo dist system-test docs bench dashboard grep-parity portable-test race-build \
+	release-check clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' Makefile | awk -F ':.*## ' '{ printf "  make %-14s %s\n", $$1, $$2 }'
@@ -104,6 +107,13 @@ fuzz: deps ## fuzz the decoders with libFuzzer and AddressSanitizer (10 min for 
 	FUZZ_SECONDS=$(FUZZ_SECONDS) FUZZ_JOBS=$(FUZZ_JOBS) \
 		Tests/Tools/fuzz.sh .build/fuzz/debug/grepvine-fuzz .build/fuzz/runs $(FUZZ_TARGETS)
 
+# For Tests/System/test_races.py: the binary and the tests, with Thread Sanitizer in all modules of
+# the binary.
+race-build: build
+	@Scripts/build.sh "grepvine with Thread Sanitizer" $(RACE_FLAGS) --product grepvine
+	@LINK_FLAGS=-sanitize=thread Tests/Tools/link-tests.sh $(DEBUG_PRODUCTS)/race-tests \
+		.build/races/debug/grepvine.product/Objects.LinkFileList
+
 SYSTEM_VENV = .build/system/venv
 $(SYSTEM_VENV)/installed: Tests/System/requirements/base.txt Tests/System/requirements/pytest.txt
 	@python3 -c 'import ensurepip' 2>/dev/null || Scripts/install-packages.sh python3-venv
@@ -138,6 +148,9 @@ check: build ## run what CI runs: lint, all Swift tests, the system tests and 10
 		$(MAKE) $(BUILT) --jobs 1 test portable-test && nice -n 19 $(MAKE) $(BUILT) lint)
 	@$(MAKE) $(BUILT) --old-file=release-all thorough-test
 	@$(call BESIDE,"$(RELEASED)/grepvine-sim" --seeds 1..100,$(MAKE) $(BUILT) system-test)
+
+release-check: deps ## run every check of a release and write its report (hours); ONLY='soak seeds-*'
+	@set -f; Scripts/release-check.py $(ONLY)
 
 demo: deps ## start three nodes, load and search documents, kill one node and add one
 	@Scripts/build.sh "grepvine, which takes a few minutes the first time" $(DEBUG_FLAGS) \

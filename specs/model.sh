@@ -6,7 +6,7 @@ model=$(cd "$(dirname "$0")/.." && pwd)/specs/partition-move.pml
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-failures=0
+checked=0 failures=0
 
 # check holds|fails DEFINITION…
 check() {
@@ -26,6 +26,7 @@ check() {
     fi
     states=$(awk '/states, stored/ { printf "%d", $1 }' pan.log)
     printf '%-10s %11s states  %s\n' "$found" "$states" "$*"
+    checked=$((checked + 1))
     if [ "$found" != "$expected" ]; then
         echo "expected: $expected" >&2
         failures=$((failures + 1))
@@ -53,4 +54,5 @@ check fails REPLICAS=5 REMOVALS=1 MOVES=0 MAJORITY_AFTER_REMOVAL
 check fails REPLICAS=3 REMOVALS=2 MOVES=0 FORGET_REMOVALS
 check fails REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1 COUNT_RECOVERING_OWNERS
 
+echo "$checked configurations, $failures unexpected results"
 [ "$failures" = 0 ]

@@ -27,3 +27,6 @@ fuzz() {
 export executable directory
 export -f fuzz
 printf '%s\n' "$@" | xargs -P "${FUZZ_JOBS:-1}" -n 1 bash -c 'fuzz "$1"' fuzz
+inputs=$(for target; do cat "$directory/$target/log"; done |
+    awk '/^Done [0-9]+ runs/ { sum += $2 } END { print sum }')
+echo "$# targets for ${FUZZ_SECONDS:-600} s each, $inputs inputs"

@@ -14,4 +14,4 @@ awk '{ module = $0; sub(/\.build\/[^.]*\.[^\/]*$/, "", module); sub(/.*\//, "", 
     !(module in list) { list[module] = FILENAME }
     list[module] == FILENAME' "$@" "$debug" > "$output.objects"
 "${SWIFTC:-swiftc}" -emit-executable -use-ld=lld -o "$output" "@$output.objects" \
-    -llua5.1 -llua5.1-cjson
+    -llua5.1 -llua5.1-cjson ${LINK_FLAGS:-}

@@ -14,7 +14,7 @@ BEGIN {
 { sub(/^◇ Test case .*✔ Test "/, "✔ Test \"") }
 / Test .* (passed|failed|was cancelled) after / && !/ Test case / { ran++; has_tests = 1 }
 /✘ Test .* failed after / && !/ Test case / { failed++; quote(start, NR) }
-/➜ Test .* skipped/ { ran++; skipped++ }
+/➜ Test .* skipped/ { ran++; skipped++; sub(/^.*➜ Test /, ""); print "SKIPPED " target ": " $0 }
 
 # A suite that only contains other suites gets no line.
 / Suite .* (passed|failed) after / && has_tests {

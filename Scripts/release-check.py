@@ -1,0 +1,212 @@
+#!/usr/bin/env python3
+"""Runs every check of a release in parts, and records each result in a report.
+
+The report is the only state: a part that has passed on the current commit is not run again.
+Several processes may run different parts at once. See docs/internals/releasing.md.
+"""
+
+import argparse
+import collections
+import contextlib
+import fcntl
+import fnmatch
+import os
+import pathlib
+import platform
+import re
+import shutil
+import subprocess
+import sys
+import time
+
+REPORT = "docs/internals/release-report.md"
+WORK = pathlib.Path(".build/release-check")
+SEED_PARTS, SEEDS_PER_PART = 5, 1000
+PASSED = "passed"
+
+# `command` is for the shell, with the directory of `build_products` in $PRODUCTS. The matches of
+# `summary` in its output are the part's summary, and without a match the part fails.
+Part = collections.namedtuple("Part", "command summary")
+Result = collections.namedtuple("Result", "commit outcome minutes summary")
+
+
+def git(*arguments):
+    return subprocess.check_output(["git", *arguments], text=True).strip()
+
+
+def version():
+    source = pathlib.Path("Sources/DistCore/Model/ServerVersion.swift").read_text()
+    return re.search(r'let version = "(.*)"', source)[1]
+
+
+def marked_system_tests():
+    """Returns the names, as `make system-test` takes them, of the files that CI runs in part."""
+    return sorted(
+        path.stem.removeprefix("test_") for path in pathlib.Path("Tests/System").rglob("test_*.py")
+        if re.search(r"mark\.(slow|root|browser)", path.read_text()))
+
+
+def all_parts():
+    pytest_total = r"^\d+ (?:passed|failed)(?:, \d+ (?!deselected|warning)\w+)*"
+    parts = {
+        "check": Part("make check", rf"(?<= s: )\d+ passed.*|{pytest_total}"),
+        "model": Part("make model", r"^\d+ configurations.*"),
+        "fuzz": Part("make fuzz", r"^\d+ targets.*"),
+    }
+    # Each version has seeds of its own, far above those that are used in development.
+    base = int("".join(number.zfill(2) for number in version().split("."))) * 100_000
+    for index in range(SEED_PARTS):
+        seeds = f"{base + index * SEEDS_PER_PART + 1}..{base + (index + 1) * SEEDS_PER_PART}"
+        parts[f"seeds-{index + 1}"] = Part(
+            f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" --seeds {seeds}',
+            r"^seeds \S+$|(?<=; )\d+ failed$")
+    for name in marked_system_tests():
+        parts[f"system-{name}"] = Part(
+            f"make --old-file=release system-test ONLY={name} MARK='slow or root or browser'"
+            ' RELEASED="$PRODUCTS/bin" DIST="$PRODUCTS/dist"', pytest_total)
+    parts["soak"] = Part(
+        'GREPVINE_BINARY="$PRODUCTS/bin/grepvine" bench/run.sh soak', r"^\d+ of \d+ goals missed")
+    return parts
+
+
+@contextlib.contextmanager
+def locked(path):
+    """Opens a file, once no other process of this program has it open."""
+    with open(path, "a+") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        file.seek(0)
+        yield file
+
+
+def build_products(commit):
+    """Returns a directory with the packages, the unpacked archive and the simulator of a commit.
+
+    They are copies, so that a long part can continue while a later commit is built.
+    """
+    products = WORK / commit
+    if not products.exists():
+        with locked(WORK / "lock"):
+            if not products.exists():
+                subprocess.run(["make", "release-all"], check=True)
+                subprocess.run(["make", "--old-file=release", "dist"], check=True)
+                copy_products(products)
+    return products.resolve()
+
+
+def copy_products(destination):
+    partial = WORK / "partial"
+    shutil.rmtree(partial, ignore_errors=True)
+    shutil.copytree("dist", partial / "dist")
+    shutil.copy(".build/release/grepvine-sim", partial)
+    [archive] = partial.glob("dist/*.tar.gz")
+    subprocess.run(["tar", "-xzf", archive, "--strip-components=1", "-C", partial], check=True)
+    partial.rename(destination)
+
+
+def is_checked_out(commit):
+    """Returns whether the work tree equals a commit, apart from the report."""
+    comparison = subprocess.run(
+        ["git", "diff", "--quiet", commit, "--", f":!{REPORT}"], stderr=subprocess.DEVNULL)
+    return comparison.returncode == 0 and not git(
+        "ls-files", "--others", "--exclude-standard", "--", f":!{REPORT}")
+
+
+def run_part(part, commit, log_path):
+    environment = dict(os.environ)
+    if "$PRODUCTS" in part.command:
+        environment["PRODUCTS"] = str(build_products(commit))
+    start = time.monotonic()
+    with open(log_path, "w") as log:
+        code = subprocess.call(part.command, shell=True, env=environment,
+                               stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    output = log_path.read_text(errors="replace")
+    summary = re.findall(part.summary, output, re.M)
+    skipped = re.findall(r"^SKIPPED .*", output, re.M)
+    return Result(commit, PASSED if code == 0 and summary else "FAILED",
+                  f"{(time.monotonic() - start) / 60:.1f}",
+                  "; ".join(summary + skipped).replace("|", "/"))
+
+
+def heading():
+    return f"# Release check of {version()}\n"
+
+
+def parse_report(text):
+    """Returns the results in a report, or none if it is that of another version."""
+    rows = re.findall(r"^\| `(\S+)` \| (\w+) \| (\w+) \| (\S+) \| (.*) \|$", text, re.M)
+    return {name: Result(*rest) for name, *rest in rows} if text.startswith(heading()) else {}
+
+
+def format_report(results, names):
+    def listing(selected):
+        return ", ".join(f"`{name}`" for name in selected) or "none"
+
+    ran = {name: results[name] for name in names if name in results}
+    rows = "".join(f"| `{name}` | {' | '.join(result)} |\n" for name, result in ran.items())
+    return f"""{heading()}
+`make release-check` last wrote this page on {time.strftime("%F")}, on {platform.machine()} with \
+{os.cpu_count()} cores.
+[Releases](releasing.md#the-release-check) describes the parts. What none of them covers is listed
+under [What has not been tested](../reference/untested.md).
+
+- Parts that failed: {listing(name for name in ran if ran[name].outcome != PASSED)}.
+- Parts that were not run: {listing(name for name in names if name not in ran)}.
+- Parts that skipped tests: {listing(name for name in ran if "SKIPPED" in ran[name].summary)}.
+
+| part | commit | result | minutes | summary |
+|---|---|---|--:|---|
+{rows}"""
+
+
+def update_report(path, names, new_results):
+    """Adds results to the report, and returns all of its results."""
+    with locked(path) as file:
+        results = parse_report(file.read()) | new_results
+        if new_results:
+            text = format_report(results, names)
+            file.truncate(0)
+            file.write(text)
+        return results
+
+
+def select(names, patterns):
+    for pattern in patterns:
+        if not fnmatch.filter(names, pattern):
+            sys.exit(f"no part matches {pattern}; the parts are {' '.join(names)}")
+    return dict.fromkeys(name for pattern in patterns for name in fnmatch.filter(names, pattern))
+
+
+def main(patterns, report):
+    """Runs the selected parts, and returns whether all of them passed."""
+    parts, commit, failed = all_parts(), git("rev-parse", "--short=12", "HEAD"), []
+    WORK.mkdir(parents=True, exist_ok=True)
+    for name in select(parts, patterns):
+        if not is_checked_out(commit):
+            sys.exit(f"the work tree differs from {commit}; commit the changes and start again")
+        result = update_report(report, parts, {}).get(name)
+        if not (result and result.outcome == PASSED and is_checked_out(result.commit)):
+            log_path = WORK / f"{name}.log"
+            print(f"{name}: started at {time.strftime('%T')}; the log is {log_path}", flush=True)
+            result = run_part(parts[name], commit, log_path)
+            update_report(report, parts, {name: result})
+        print(f"{name}: {result.outcome} on {result.commit}: {result.summary}", flush=True)
+        if result.outcome != PASSED:
+            failed.append(name)
+    print(f"failed: {' '.join(failed) or 'none'}; the report is {report}")
+    return not failed
+
+
+if __name__ == "__main__":
+    os.chdir(pathlib.Path(__file__).resolve().parents[1])
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("patterns", nargs="*", default=["*"], help="names of parts, or globs")
+    parser.add_argument("--report", default=REPORT, help="a report that several clones share")
+    # The variables of the calling make, such as ONLY, must not select the tests of a part.
+    for variable in "MAKEFLAGS", "MAKELEVEL", "ONLY", "MARK", "PYTEST_FLAGS", "FUZZ_TARGETS":
+        os.environ.pop(variable, None)
+    try:
+        sys.exit(0 if main(**vars(parser.parse_args())) else 1)
+    except subprocess.CalledProcessError as error:
+        sys.exit(str(error))
+    except KeyboardInterrupt:
+        sys.exit("interrupted; the same command resumes with this part")
