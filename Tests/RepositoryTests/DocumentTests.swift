@@ -154,10 +154,10 @@ struct DocumentTests {
         }
     }
 
-    @Test("each roadmap row has a valid status, an acceptance criterion and a reason")
-    func roadmapIsComplete() throws {
-        let rows = try Self.page("ROADMAP.md").rows
-        let legend = ["works", "goal missed", "in progress", "not planned"]
+    @Test("each capability has a valid status, an acceptance criterion and evidence")
+    func evidenceIsComplete() throws {
+        let rows = try Self.page("docs/internals/evidence.md").rows
+        let legend = ["works", "goal missed"]
         let listed = rows.filter { $0.cells.count == 2 && legend.contains($0.cells[0]) }
         #expect(listed.map { $0.cells[0] } == legend)
         let capabilities = rows.filter { row in
@@ -169,8 +169,7 @@ struct DocumentTests {
         }
         #expect(wrong.map(\.cells) == [])
         let unproven = capabilities.filter { row in
-            row.cells[2] != "not planned"
-                && !["Tests/", "`make ", "`grepvine "].contains { row.cells[3].contains($0) }
+            !["Tests/", "`make ", "`grepvine "].contains { row.cells[3].contains($0) }
         }
         #expect(unproven.map(\.cells) == [], "a row names the test or command that shows it")
         let names = capabilities.map { $0.cells[0] }
