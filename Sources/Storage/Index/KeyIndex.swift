@@ -127,7 +127,8 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     mutating func reserve(_ keys: Int) {
         let keysPerPartition = keys / Partition.count
         for number in 0..<Partition.count where keysPerPartition > 0 {
-            bytes += tables[number].reserve(keysPerPartition, pageLines)
+            let table = tables + number
+            bytes += table.pointee.reserve(keysPerPartition, pageLines)
         }
     }
 
@@ -168,7 +169,7 @@ struct KeyIndex: ~Copyable, @unchecked Sendable {
     }
 
     mutating func removeAll() {
-        for number in 0..<Partition.count { tables[number].free() }
+        for table in tables..<tables + Partition.count { table.pointee.free() }
         slotCache.removeAll()
         count = 0
         bytes = Self.emptyBytes
