@@ -167,7 +167,7 @@ destination grepvine {{
   http(url({urls})
        body("$(format-json id=$UNIQID time=$ISODATE message=$MSG)")
        batch-lines(500) batch-timeout(200) workers(3) time-reopen(2) timeout(60)
-       response-action(413 => drop));
+       persist-name("grepvine") response-action(413 => drop));
 }};
 log {{ source(app); destination(grepvine); flags(flow-control); }};
 """
