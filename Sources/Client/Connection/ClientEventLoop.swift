@@ -17,7 +17,7 @@ final class ClientEventLoop: @unchecked Sendable {
 
     /// The poller token of the wakeup descriptor. Link tokens start at 1.
     static let wakeupToken: UInt64 = 0
-    /// The maximum number of times a call is written to a connection.
+    /// The maximum number of times a call is written to a connection, unless nodes are not ready.
     static let maxSends = 4
 
     let configuration: ClientConfiguration

@@ -20,7 +20,10 @@ extension ClientEventLoop {
         call.stage = .unrouted
         if call.isCancelled { return finish(call, .taskCancelled) }
         if call.deadline <= now { return expire(call) }
-        if call.sendCount >= Self.maxSends { return finish(call, finalFailure(call)) }
+        // A node that is not ready is asked only once, so the number of nodes bounds these sends.
+        if call.sendCount >= Self.maxSends, call.lastFailure?.code != .notReady {
+            return finish(call, finalFailure(call))
+        }
         applyDefaultLevel(to: call)
         if call.failsFast, isClusterDown(for: call) { return finish(call, .clusterDown) }
         if needsTopology(call) { return awaitTopology(call) }

@@ -102,6 +102,8 @@ private struct ReportHandler: HTTPHandler {
         _ response: Response, _ number: UInt64, _ call: inout HTTPCall, _ node: inout Node,
         _ output: inout IOBuffer
     ) throws(HTTPProblem) {
+        var response = response
+        node.context.useClientAddresses(in: &response)
         switch response {
         case .topologyReport(let report):
             call.respond(json: TopologyFormatter(report).json(listsOwners: listsOwners), &output)

@@ -63,12 +63,14 @@ extension NodeContext {
         return (own.replacing(configuration.address), own.respPort ?? configuration.respPort)
     }
 
-    /// Replaces the members' addresses in a response by those that they advertise to clients.
+    /// Replaces the members' addresses in a response by those at which clients reach them now.
     package func useClientAddresses(in response: inout Response) {
         switch response {
         case .topology(let topology):
-            response = .topology(
-                topology.withAddresses { clientEndpoint(of: $0.id)?.replacing($0.address) })
+            response = .topology(topology.withAddresses { endpoint(of: $0).address })
+        case .topologyReport(var report):
+            report.topology = report.topology.withAddresses { endpoint(of: $0).address }
+            response = .topologyReport(report)
         case .members(var members):
             for (index, member) in members.enumerated() {
                 guard let endpoint = clientEndpoint(of: member.id) else { continue }
