@@ -123,6 +123,8 @@ struct TopologyTests {
             (Self.report(Self.joining()), 16, false),
             (Self.report(Self.three, waiting: .manual), 17, true),
             (Self.report(Self.three, waiting: .refused), 18, true),
+            (Self.report(Self.three, waiting: .automatic), 19, false),
+            (Self.report(Self.three), 20, false), (Self.report(Self.three), 29, true),
         ]
         for (report, seconds, expected) in steps {
             let holds = condition.holds(in: report, at: .seconds(seconds))

@@ -44,6 +44,9 @@ struct RebalanceProgress {
 struct QuietCondition {
     /// When each node was first seen that has not asked to join.
     private var firstSeen: [String: Duration] = [:]
+    /// When each node was last about to join. A node that learns of its admission before the
+    /// reporting member does is briefly neither waiting nor a member.
+    private var expected: [String: Duration] = [:]
 
     /// The time that a node that was started just before the command has to appear in gossip.
     private static let discoveryTime = Duration.seconds(3)
@@ -54,6 +57,7 @@ struct QuietCondition {
     mutating func holds(in report: TopologyReport, at elapsed: Duration) -> Bool {
         var isQuiet = report.topology.plan == nil && elapsed >= Self.discoveryTime
         for node in report.waiting {
+            expected[node.name] = node.admission == .automatic ? elapsed : nil
             switch node.admission {
             case .automatic: isQuiet = false
             case .manual, .refused: break
@@ -63,6 +67,7 @@ struct QuietCondition {
                 if elapsed - since < Self.requestTime { isQuiet = false }
             }
         }
-        return isQuiet
+        for member in report.topology.members { expected[member.name] = nil }
+        return isQuiet && expected.values.allSatisfy { elapsed - $0 >= Self.requestTime }
     }
 }
