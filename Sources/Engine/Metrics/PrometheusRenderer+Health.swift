@@ -67,8 +67,8 @@ extension PrometheusRenderer {
     private static func memory(_ node: borrowing Node, _ report: inout PrometheusWriter) {
         report.gauge(
             "memory_used_bytes",
-            "Memory of this node that counts towards its capacity (live records and the key "
-                + "index), in bytes.",
+            "Memory of this node that counts towards its capacity (live records, indexes and "
+                + "dictionaries), in bytes.",
             node.store.usedBytes)
         if let capacity = node.store.maxUsedBytes {
             report.gauge(

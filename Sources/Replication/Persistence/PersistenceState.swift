@@ -116,8 +116,8 @@ extension PersistenceState {
     ) {
         let hint =
             isExpected
-            ? "the machine stopped before these records reached the disk; they will be"
-                + " recovered from other replicas"
+            ? "the records will be recovered from other replicas; unless the machine crashed or"
+                + " the directory is a copy, check this disk"
             : "the records will be recovered from other replicas; check this disk"
         if !isExpected { context.metrics.antiEntropy.corruptRecords += 1 }
         context.log(

@@ -190,7 +190,7 @@ enum DevCluster {
             \(console)
             Try these in another terminal:
               grepvine set greeting hello\(server)
-              grepvine load /usr/share/doc\(server)
+              grepvine load /usr/share/common-licenses\(server)
               grepvine grep -i 'free software'\(server)
               \(more)
 
