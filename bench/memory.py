@@ -22,6 +22,8 @@ def bytes_per_key(options, cluster):
         result_of(resp_bench(server, "--keys", options.keys, "--pipeline", 64, "--test", *test))
         # Compaction and indexing must finish first.
         comparison.await_idle(cluster, 6, share=0.017)
+        if not isinstance(cluster, Valkey):
+            comparison.await_indexes(cluster)
         yield (server.resident_bytes() - empty) // options.keys
 
 

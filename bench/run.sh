@@ -7,6 +7,7 @@ cd "$(dirname "$0")/.."
 export PYTHONPATH=$PWD/Tests/System
 names=$1
 shift
+status=0
 
 for name in $names; do
     command=(python3 "bench/$name.py")
@@ -23,6 +24,7 @@ for name in $names; do
         .build/bench-venv/bin/pip install --quiet --requirement bench/requirements.txt
         command[0]=.build/bench-venv/bin/python ;;
     esac
-    "${command[@]}" "$@"
+    "${command[@]}" "$@" || status=$?
     set --
 done
+exit $status
