@@ -1,0 +1,1 @@
+"""Fixtures of every release, which later builds must read (docs/reference/compatibility.md)."""
