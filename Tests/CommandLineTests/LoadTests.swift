@@ -32,7 +32,7 @@ struct LoadTests {
                 left.map { "\(String(decoding: $0.path, as: UTF8.self)): \($0.reason)" }
             } == [
                 ["\(root)/b/loop: a symbolic link"],
-                ["\(root)/huge: file is 101 B, the limit is 100 (max-value-size)"],
+                ["\(root)/huge: file is 101 bytes, the limit is 100 (max-value-size)"],
                 ["\(root)/absent: No such file or directory"],
             ])
     }
@@ -174,7 +174,7 @@ struct LoadTests {
         #expect(absent.errors.contains("/absent: No such file or directory"))
         let large = await ToolRun(["load", folder.url.path] + server)
         #expect(large.code == .partial)
-        #expect(large.errors.contains("/large: file is 11 B, the limit is 10"))
+        #expect(large.errors.contains("/large: file is 11 bytes, the limit is 10"))
         try Data([1]).write(to: folder.url.appending(path: "small"))
         #expect(await ToolRun(["load", folder.url.path] + server).code == .unreachable)
     }
