@@ -1,5 +1,6 @@
 """The clients of the soak test: workers that check every read, and a load that causes eviction."""
 
+import base64
 import collections
 import http.client
 import itertools
@@ -10,17 +11,16 @@ import sys
 import threading
 import time
 import traceback
-import urllib.request
 
-from harness import Connection, Failure, ReplyError
+from harness import Failure, ReplyError
 
 from .soak_model import EXPIRY_MARGIN, TYPES, Key
 
 CONNECTION_ERRORS = (OSError, Failure, http.client.HTTPException)
 
 
-class EvictionWindow:
-    """The times at which the cluster may evict keys."""
+class Window:
+    """The times at which something may happen, such as an eviction."""
 
     def __init__(self):
         self.end = 0
@@ -42,6 +42,7 @@ class Client(threading.Thread):
         super().__init__(daemon=True)
         self.cluster, self.rate, self.stopping = cluster, rate, threading.Event()
         self.counts, self.violations = collections.Counter(), []
+        self.random, self.connections = random.Random(0), {}
 
     def run(self):
         due = time.monotonic()
@@ -56,8 +57,24 @@ class Client(threading.Thread):
         self.violations.append(f"{time.strftime('%T')} {description}")
         print(self.violations[-1], file=sys.stderr)
 
-    def live_node(self, generator):
-        return generator.choice([node for node in self.cluster.members if node.is_running()])
+    def live_node(self):
+        return self.random.choice([node for node in self.cluster.members if node.is_running()])
+
+    def send(self, *commands):
+        """Returns the reply to the last command, or a `ReplyError`."""
+        process = (node := self.live_node()).process
+        try:
+            if self.connections.get(node, (None,))[0] is not process:
+                self.connections[node] = (process, self.cluster.connect(node))
+            reply = self.connections[node][1].pipeline(commands)[-1]
+        except CONNECTION_ERRORS:
+            self.connections.pop(node, None)
+            reply = ReplyError("DISCONNECTED")
+        if isinstance(reply, list):
+            reply = next((each for each in reply if isinstance(each, ReplyError)), reply)
+        if isinstance(reply, ReplyError):
+            self.counts[f"failed with {reply.split()[0]}"] += 1
+        return reply
 
 
 class Worker(Client):
@@ -70,7 +87,6 @@ class Worker(Client):
         kinds = self.random.choices(list(TYPES), TYPES.values(), k=key_count)
         self.keys = [self.new_key(kind) for kind in kinds]
         self.deleted = collections.deque(maxlen=key_count)
-        self.connections = {}
 
     def new_key(self, kind):
         return Key(f"{self.prefix}{kind.name}:{next(self.numbers)}", kind, self.evictions)
@@ -86,22 +102,6 @@ class Worker(Client):
         else:
             # Writes are skewed, so that some values stay unchanged for many minutes.
             self.write(int(len(self.keys) * self.random.random() ** 3))
-
-    def send(self, *commands):
-        """Returns the reply to the last command, or a `ReplyError`."""
-        process = (node := self.live_node(self.random)).process
-        try:
-            if self.connections.get(node, (None,))[0] is not process:
-                self.connections[node] = (process, Connection(node.resp))
-            reply = self.connections[node][1].pipeline(commands)[-1]
-        except CONNECTION_ERRORS:
-            self.connections.pop(node, None)
-            reply = ReplyError("DISCONNECTED")
-        if isinstance(reply, list):
-            reply = next((each for each in reply if isinstance(each, ReplyError)), reply)
-        if isinstance(reply, ReplyError):
-            self.counts[f"failed with {reply.split()[0]}"] += 1
-        return reply
 
     def read(self, key):
         """Checks a key, and returns whether the read succeeded."""
@@ -177,10 +177,10 @@ class Worker(Client):
     def grep(self):
         """Checks that a search returns the current values of the strings, and no others."""
         started = time.time()
+        target = f"/v1/grep?pattern=seq%3D%5Cd%2B&prefix={self.prefix}string:&consistency=quorum"
         try:
-            text = self.live_node(self.random).get(
-                f"/v1/grep?pattern=seq%3D%5Cd%2B&prefix={self.prefix}string:&consistency=quorum")
-            *hits, summary = map(json.loads, text.splitlines())
+            with self.cluster.request(self.live_node(), target) as response:
+                *hits, summary = map(json.loads, response.read().splitlines())
         except (*CONNECTION_ERRORS, ValueError):
             hits, summary = [], {}
         self.counts["complete greps" if summary.get("complete") else "incomplete greps"] += 1
@@ -193,21 +193,27 @@ class Worker(Client):
 
 
 class Ballast(Client):
-    """Ingests documents that nothing reads: about 1 MB a second while `is_heavy`."""
+    """Ingests documents. `COUNT` of these run at once, so that slow replies do not limit the rate.
 
-    LIFETIME = 60
+    While `is_heavy`, they write 1.8 MB a second together, which compression reduces to 1.3 MB.
+    """
 
-    def __init__(self, cluster):
-        super().__init__(cluster, rate=10)
-        self.is_heavy, self.random = False, random.Random(0)
+    COUNT, LIFETIME = 6, 60
+    MESSAGE = "the request was served from the cache; " * 40
+
+    def __init__(self, number, cluster):
+        super().__init__(cluster, rate=0.55 + number / 50)
+        self.is_heavy, self.random = False, random.Random(number)
+
+    def document(self):
+        noise = base64.b64encode(self.random.randbytes(3000)).decode()
+        return json.dumps({"message": self.MESSAGE, "body": noise}) + "\n"
 
     def step(self):
-        body = "".join(
-            json.dumps({"level": "info", "message": self.random.randbytes(1000).hex()}) + "\n"
-            for _ in range(50 if self.is_heavy else 2))
-        url = f"{self.live_node(self.random).url}/v1/ingest?prefix=ballast/&ttl={self.LIFETIME}s"
+        body = "".join(self.document() for _ in range(90 if self.is_heavy else 2))
+        target = f"/v1/ingest?prefix=ballast/&ttl={self.LIFETIME}s"
         try:
-            with urllib.request.urlopen(url, body.encode(), timeout=60) as response:
+            with self.cluster.request(self.live_node(), target, body.encode()) as response:
                 self.counts["ingested documents"] += json.load(response)["stored"]
-        except CONNECTION_ERRORS:
+        except (*CONNECTION_ERRORS, ValueError):
             self.counts["failed ingests"] += 1

@@ -1,0 +1,88 @@
+"""The cluster of the soak test, which requires TLS and tokens, and the collector of its traces."""
+
+import collections
+import contextlib
+import http.client
+import http.server
+import json
+import ssl
+import threading
+
+from harness import BINARY, HOST, TIMEOUT, Cluster, Connection, Failure, encode, require, run
+
+
+class SecureCluster(Cluster):
+    """The harness presents the administrator's certificate, and clients a token of their role."""
+
+    def __init__(self, *flags, **options):
+        super().__init__(*flags, **options)
+        self.certs = self.options["tls_dir"] = self.directory / "certs"
+        require(BINARY, "certs", "create", self.certs)
+        self.tls, self.tokens = ssl.create_default_context(cafile=self.certs / "ca.pem"), {}
+        # A reply that a kill has cut short must be an error, and not a shorter value.
+        self.tls.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF
+
+    def create(self, count):
+        nodes = super().create(count)
+        for node in nodes:
+            node.tls.load_cert_chain(self.certs / "admin.pem", self.certs / "admin-key.pem")
+        return nodes
+
+    def create_tokens(self):
+        self.tokens = {role: self.members[0].create_token(role) for role in ("read", "write")}
+
+    def connect(self, node, role="write"):
+        """Returns a Redis connection, which has logged in unless `role` is None."""
+        connection = Connection(node.resp)
+        connection.socket = self.tls.wrap_socket(
+            connection.socket, server_hostname=HOST, suppress_ragged_eofs=False)
+        connection.reader = connection.socket.makefile("rb")
+        if role:
+            connection.call("AUTH", self.tokens[role])
+        return connection
+
+    @contextlib.contextmanager
+    def request(self, node, target, body=None):
+        """Yields the unread response to a GET, or to a POST of `body`. Its status must be 200."""
+        method, role = ("POST", "write") if body else ("GET", "read")
+        client = http.client.HTTPSConnection(HOST, node.http, timeout=TIMEOUT, context=self.tls)
+        with contextlib.closing(client):
+            client.request(method, target, body, {"Authorization": f"Bearer {self.tokens[role]}"})
+            with client.getresponse() as response:
+                if response.status != 200:
+                    raise Failure(f"{node} returned {response.status}: {response.read(1000)}")
+                yield response
+
+    def count_refusals(self, node):
+        """Tries plaintext on the three ports, and TLS without a token. Counts the refusals."""
+        count = "TLS" in run(BINARY, "get", "key", "--server", node.address)[1]
+        for port, request in (node.resp, encode("PING")), (node.http, b"GET / HTTP/1.1\r\n\r\n"):
+            with Connection(port) as plain:
+                plain.socket.sendall(request)
+                count += b"requires TLS" in plain.socket.recv(4096)
+        with self.connect(node, role=None) as anonymous:
+            return count + ("NOAUTH" in str(anonymous.pipeline([("GET", "key")])))
+
+
+class Collector(http.server.ThreadingHTTPServer):
+    """An OTLP receiver that counts spans. While `is_down`, it hangs up without a response."""
+
+    def __init__(self):
+        super().__init__((HOST, 0), Export)
+        self.url, self.is_down = f"http://{HOST}:{self.server_port}", False
+        self.counts = collections.Counter()
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+
+class Export(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        if self.server.is_down:
+            self.server.counts["unanswered exports"] += 1
+            return
+        # The sender may be killed at any point.
+        with contextlib.suppress(OSError, ValueError):
+            body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+            for resource in body["resourceSpans"]:
+                for scope in resource["scopeSpans"]:
+                    self.server.counts["collected spans"] += len(scope["spans"])
+            self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 2\r\n\r\n{}")
