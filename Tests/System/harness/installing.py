@@ -41,10 +41,11 @@ def environment(name, *packages):
     return python
 
 
-def conda_forge(program, version):
-    """Returns the path of a program from the package of the same name. Needs micromamba."""
-    prefix = INSTALLED / f"{program}-{version}"
+def conda_forge(program, version, package=None):
+    """Returns the path of a program from `package`, or from its namesake. Needs micromamba."""
+    package = package or program
+    prefix = INSTALLED / f"{package}-{version}"
     if not (prefix / "bin" / program).exists():
         install("micromamba", "create", "--quiet", "--yes", "--prefix", prefix,
-                "--channel", "conda-forge", f"{program}={version}")
+                "--channel", "conda-forge", f"{package}={version}")
     return prefix / "bin" / program

@@ -1,1 +1,1 @@
-"""The manifests in deploy/kubernetes, under an emulation of Kubernetes."""
+"""The manifests in deploy/kubernetes, on a real control plane and under an emulated kubelet."""

@@ -1,6 +1,6 @@
 """Checks deploy/kubernetes against the schemas, and runs its containers in network namespaces.
 
-No Kubernetes takes part: kubernetes/ imitates the kubelet, the controllers and cluster DNS.
+No Kubernetes takes part: this package emulates the kubelet, the controllers and cluster DNS.
 See docs/operations/kubernetes.md.
 """
 
@@ -18,10 +18,11 @@ import pytest
 
 from harness import BINARY, require, wait_until
 from harness.sandbox import run_isolated
-from kubernetes.container import DOMAIN, image_instruction
-from kubernetes.controllers import MANIFESTS, StatefulSet, objects
-from kubernetes.load import Load
-from kubernetes.pod import Pod
+
+from .container import DOMAIN, image_instruction
+from .controllers import MANIFESTS, StatefulSet, objects
+from .load import Load
+from .pod import Pod
 
 PASSWORDS = {"app": secrets.token_hex(16), "prometheus": secrets.token_hex(16)}
 
