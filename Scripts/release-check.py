@@ -147,7 +147,7 @@ def format_report(results, names):
 `make release-check` last wrote this page on {time.strftime("%F")}, on {platform.machine()} with \
 {os.cpu_count()} cores.
 [Releases](releasing.md#the-release-check) describes the parts. What none of them covers is listed
-under [What has not been tested](../reference/untested.md).
+under [What was never tried](../reference/untested.md).
 
 - Parts that failed: {listing(name for name in ran if ran[name].outcome != PASSED)}.
 - Parts that were not run: {listing(name for name in names if name not in ran)}.
