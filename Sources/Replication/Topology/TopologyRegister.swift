@@ -22,6 +22,9 @@ package struct TopologyRegister {
     private var highestBallot = Version.zero
     /// No round starts before this time, so that competing proposers take turns.
     private var backoffEnd = Instant.start
+    /// The range of that random delay. It must outgrow a round on slow links, or proposers would
+    /// preempt one another for ever.
+    private var backoff = Backoff(from: .milliseconds(200), to: .seconds(20))
     /// When this node first noticed that it holds an accepted proposal for the next epoch.
     private var acceptedSince: Instant?
     /// The time by which every round has ended in which a previous boot may have voted.
@@ -37,6 +40,7 @@ package struct TopologyRegister {
     /// Abandons the round for the epoch that has just been decided, and clears the votes for it.
     package mutating func adopt(_ context: inout NodeContext) {
         (round, highestBallot, acceptedSince, backoffEnd) = (nil, .zero, nil, .start)
+        backoff.reset()
         if context.votes != nil { context.votes = RegisterVotes() }
     }
 
@@ -178,7 +182,8 @@ package struct TopologyRegister {
         round = nil
         context.metrics.rebalance.preemptedProposals += 1
         let random = FastHash.fold(context.nextID(), context.clock.origin)
-        backoffEnd = context.now.instant + .milliseconds(10 + Int64(random % 200))
+        let range = UInt64(backoff.next().wholeMilliseconds)
+        backoffEnd = context.now.instant + .milliseconds(10 + Int64(random % range))
     }
 
     private func markVerified(_ context: inout NodeContext) {
