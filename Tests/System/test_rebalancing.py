@@ -230,3 +230,16 @@ def test_processes_with_two_cores_each_get_every_key(new_cluster):
         scenario.resize(3)
     scenario.check_clients()
     assert {metrics["keys"] for metrics in scenario.check_copies()} == {scenario.workload.key_count}
+
+
+@pytest.mark.slow
+def test_competing_proposers_decide_although_a_round_takes_seconds(new_cluster):
+    cluster = new_cluster("--enable-chaos")
+    nodes = cluster.start(5)
+    epoch = nodes[0].metrics()["topology_epoch"]
+    for node in nodes:
+        node.require("chaos", "set", "--direction", "out", "--delay", "900ms", "--jitter", "300ms")
+    for size, node in enumerate(nodes, 1):
+        cluster.spawn(f"config-{size}", *node.cli("config", "set", "max-value-size", f"{size}MB"))
+    wait_until("one change is decided",
+               lambda: nodes[0].metrics()["topology_epoch"] > epoch, timeout=240, pause=1)
