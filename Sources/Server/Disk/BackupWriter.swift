@@ -67,6 +67,7 @@ package struct BackupWriter {
         let footprint = MemorySegment.footprint(of: buffer.count + MemorySegment.padding)
         var file = RecordFile.header(
             fileCount, NodeID(high: 0, low: 0), footprint - MemorySegment.padding)
+        file.reserveCapacity(file.count + footprint)
         file += buffer
         file += repeatElement(0, count: footprint - buffer.count)
         try DurableFile.replace(
