@@ -1,0 +1,100 @@
+"""Runs the server and the embedded node under Thread Sanitizer.
+
+RACE_BUILD names a `.build` directory in which `make race-build` has run, to skip the build.
+"""
+
+import contextlib
+import gzip
+import json
+import os
+import random
+
+import pytest
+import redis
+
+from harness import HOST, ROOT, TIMEOUT, free_port, repeating, require, wait_until
+
+pytestmark = pytest.mark.slow
+
+EMBEDDED_TESTS = "Embedded(Node|Cluster)Tests|EmbeddingTests|InProcessClientTests|SearchPoolTests"
+# Each of these shows that one kind of worker thread has run.
+WORKER_METRICS = [
+    "searches_total", "indexes_built_total", "compressed_values", "disk_syncs_total",
+    "disk_value_reads_total", "journal_matched_documents_total", "compaction_copied_bytes_total"]
+DOCUMENTS = 4000
+
+
+@pytest.fixture(scope="module")
+def build():
+    if "RACE_BUILD" not in os.environ:
+        require("make", "-C", ROOT, "race-build", timeout=3600)
+    return ROOT / os.environ.get("RACE_BUILD", ".build")
+
+
+@pytest.fixture
+def reports(build, tmp_path, monkeypatch):
+    """Returns a function that reads what the sanitizer has reported in any process of the test."""
+    monkeypatch.setenv("TSAN_OPTIONS", f"log_path={tmp_path}/race")
+    return lambda: "".join(path.read_text() for path in tmp_path.glob("race.*"))
+
+
+def document(number):
+    """Returns 8 KB of JSON, of which about half can be compressed away."""
+    text = json.dumps({"order": number, "status": "shipped " * 400,
+                       "signature": random.randbytes(2400).hex()}).encode()
+    return gzip.compress(text) if number % 50 == 0 else text
+
+
+def use_keys(client):
+    pipeline = client.pipeline(transaction=False)
+    for number in random.sample(range(DOCUMENTS), 10):
+        pipeline.set(f"order:{number}", document(number))
+        pipeline.get(f"order:{random.randrange(DOCUMENTS)}")
+        # A value of the same size is overwritten in place, unless a worker may be reading it.
+        pipeline.set(f"hot:{number % 8}", f"{number:08}", px=2000)
+    pipeline.eval("return redis.call('INCR', KEYS[1])", 1, "counter")
+    pipeline.hset("hash", number, "shipped " * 50)
+    # The sanitizer is so slow that requests may time out.
+    with contextlib.suppress(redis.RedisError):
+        pipeline.execute()
+
+
+def search(node):
+    node.run("grep", *random.choice([
+        ["-l", '"order": 17,'], ["-c", "[0-9]{8}$"], ["-l", "abcd", "--consistency", "quorum"],
+        ["-l", "shipped", "--limit", 1]]))
+
+
+def test_a_loaded_cluster_has_no_data_race(build, reports, new_cluster, spawn, certs):
+    def have_workers_run():
+        metrics = first.metrics()
+        return all(metrics[name] > 5 for name in WORKER_METRICS)
+
+    cluster = new_cluster(
+        "--max-memory", "16m", "--grep-threads", 3, "--trace-sample", "1%",
+        "--trace-endpoint", f"http://{HOST}:{free_port()}",
+        persistent=True, tls_dir=certs, cores=2, timeout=600)
+    # The commands and the third node are not instrumented, which saves time.
+    first, second, _ = nodes = cluster.create(3)
+    first.command[0] = second.command[0] = build / "races/debug/grepvine"
+    for node in nodes:
+        cluster.launch(node)
+    cluster.await_healthy()
+    first.tls.load_cert_chain(certs / "admin.pem", certs / "admin-key.pem")
+    token = first.create_token("admin")
+    client = redis.Redis("localhost", first.resp, password=token, ssl=True,
+                         ssl_ca_certs=certs / "ca.pem", socket_timeout=TIMEOUT)
+    spawn("follower", *first.cli("grep", "--follow", '"order": [0-9]*7,'))
+    with repeating(lambda: use_keys(client)), repeating(lambda: search(first), pause=0.5):
+        wait_until("every kind of worker has run", have_workers_run, 1200, pause=2)
+        second.kill()
+        second.start()
+        wait_until("the killed node is ready", second.is_ready, 600, pause=1)
+        codes = [first.stop(), second.stop()]
+    assert reports() == ""
+    assert codes == [0, 0]
+
+
+def test_the_embedded_node_has_no_data_race(build, reports):
+    require(ROOT / "Tests/Tools/test.sh", build / "debug/race-tests", EMBEDDED_TESTS, timeout=1800)
+    assert reports() == ""
