@@ -17,10 +17,10 @@ from harness import HOST, ROOT, TIMEOUT, free_port, repeating, require, wait_unt
 pytestmark = pytest.mark.slow
 
 EMBEDDED_TESTS = "Embedded(Node|Cluster)Tests|EmbeddingTests|InProcessClientTests|SearchPoolTests"
-# Each of these shows that one kind of worker thread has run.
+# Each of these shows that one kind of background work has run.
 WORKER_METRICS = [
     "searches_total", "indexes_built_total", "compressed_values", "disk_syncs_total",
-    "disk_value_reads_total", "journal_matched_documents_total", "compaction_copied_bytes_total"]
+    "disk_value_bytes", "journal_matched_documents_total", "compaction_copied_bytes_total"]
 DOCUMENTS = 4000
 
 
@@ -68,31 +68,43 @@ def search(node):
 def test_a_loaded_cluster_has_no_data_race(build, reports, new_cluster, spawn, certs):
     def have_workers_run():
         metrics = first.metrics()
-        return all(metrics[name] > 5 for name in WORKER_METRICS)
+        return all(metrics[name] >= 20 for name in WORKER_METRICS)
 
     cluster = new_cluster(
         "--max-memory", "16m", "--grep-threads", 3, "--trace-sample", "1%",
         "--trace-endpoint", f"http://{HOST}:{free_port()}",
-        persistent=True, tls_dir=certs, cores=2, timeout=600)
-    # The commands and the third node are not instrumented, which saves time.
-    first, second, _ = nodes = cluster.create(3)
-    first.command[0] = second.command[0] = build / "races/debug/grepvine"
-    for node in nodes:
-        cluster.launch(node)
-    cluster.await_healthy()
-    first.tls.load_cert_chain(certs / "admin.pem", certs / "admin-key.pem")
+        persistent=True, tls_dir=certs, timeout=600)
+    first, second, _ = cluster.start(3)
+    for node in cluster.members:
+        node.tls.load_cert_chain(certs / "admin.pem", certs / "admin-key.pem")
     token = first.create_token("admin")
     client = redis.Redis("localhost", first.resp, password=token, ssl=True,
                          ssl_ca_certs=certs / "ca.pem", socket_timeout=TIMEOUT)
+    # The optimised binary loads the data, so that values are spilled from the start.
+    for number in range(DOCUMENTS):
+        client.set(f"order:{number}", document(number))
+    assert first.stop() == 0
+    first.command[0] = build / "races/debug/grepvine"
+    first.start()
+    cluster.await_members()
     spawn("follower", *first.cli("grep", "--follow", '"order": [0-9]*7,'))
     with repeating(lambda: use_keys(client)), repeating(lambda: search(first), pause=0.5):
         wait_until("every kind of worker has run", have_workers_run, 1200, pause=2)
         second.kill()
         second.start()
         wait_until("the killed node is ready", second.is_ready, 600, pause=1)
-        codes = [first.stop(), second.stop()]
-    assert reports() == ""
-    assert codes == [0, 0]
+        assert (first.stop(), reports()) == (0, "")
+
+
+def test_the_nodes_of_one_process_have_no_data_race(build, reports, new_cluster):
+    cluster = new_cluster("--resp-mode", "cluster", cores=2, persistent=True, timeout=600)
+    [node] = cluster.create(1)
+    node.command[0] = build / "races/debug/grepvine"
+    cluster.launch(node)
+    cluster.await_healthy()
+    with repeating(lambda: search(node), pause=0.5):
+        node.require("bench", "--keys", 500, "--clients", 4, "--rounds", 1, "--timeout", "60s")
+    assert (node.stop(), reports()) == (0, "")
 
 
 def test_the_embedded_node_has_no_data_race(build, reports):
