@@ -85,6 +85,21 @@ struct TidinessTests {
         #expect(found == [])
     }
 
+    @Test("only reviewed files have a _read accessor, which Swift 6.3 can miscompile (0142)")
+    func readAccessors() {
+        let files = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/") }
+        let names = files.flatMap { file in
+            file.tokens.filter { $0.isWord("_read") }.compactMap { _ in
+                file.path.split(separator: "/").last
+            }
+        }
+        #expect(
+            names.sorted() == [
+                "Connection.swift", "Connection.swift", "FastPathRequestQueue.swift",
+                "NearCacheTable.swift", "Node+Context.swift",
+            ])
+    }
+
     @Test("no test is disabled")
     func noDisabledTests() {
         let found = Repository.swiftFiles.filter { $0.path.hasPrefix("Tests/") }.flatMap { file in

@@ -8,13 +8,9 @@ extension Node {
     package var id: NodeID { context.id }
     package var bootEpoch: UInt64 { context.bootEpoch }
 
-    package var configuration: NodeConfiguration {
-        _read { yield context.configuration }
-    }
+    package var configuration: NodeConfiguration { context.configuration }
 
-    package var topology: Topology? {
-        _read { yield context.topology }
-    }
+    package var topology: Topology? { context.topology }
 
     /// The time of the latest event.
     package var now: MonotonicAndWallTime {
@@ -22,25 +18,21 @@ extension Node {
         set { context.now = newValue }
     }
 
-    package var gossip: Membership {
-        _read { yield context.gossip }
-    }
+    package var gossip: Membership { context.gossip }
 
     package var store: RecordStore {
         _read { yield replica.store }
     }
 
-    package var peers: PeerTable {
-        _read { yield context.peers }
-    }
+    package var peers: PeerTable { context.peers }
 
     package var metrics: NodeMetrics {
-        _read { yield context.metrics }
+        get { context.metrics }
         _modify { yield &context.metrics }
     }
 
     package var effects: [NodeEffect] {
-        _read { yield context.effects }
+        get { context.effects }
         _modify { yield &context.effects }
     }
 

@@ -281,9 +281,7 @@ struct ReplyQueue {
     var partialPartCount: Int { fullyQueuedCommands == 0 ? readyParts : 0 }
 
     /// The queue entry at the given offset from the oldest one.
-    subscript(position: Int) -> Part {
-        _read { yield parts[head + position] }
-    }
+    subscript(position: Int) -> Part { parts[head + position] }
 
     /// Removes the oldest `count` queue entries.
     mutating func remove(_ count: Int) {

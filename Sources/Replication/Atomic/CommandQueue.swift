@@ -25,9 +25,7 @@ package final class CommandQueue {
         var usesChunks: Bool { !chunkState.isEmpty }
 
         var chunks: PaxosRoundChunkState {
-            _read {
-                if chunkState.isEmpty { yield PaxosRoundChunkState() } else { yield chunkState[0] }
-            }
+            get { chunkState.first ?? PaxosRoundChunkState() }
             _modify {
                 if chunkState.isEmpty { chunkState = [PaxosRoundChunkState()] }
                 yield &chunkState[0]

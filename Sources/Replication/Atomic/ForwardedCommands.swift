@@ -43,9 +43,7 @@ package struct ForwardedCommands {
 
     /// Accesses a command in place. An assignment neither adds nor removes one.
     subscript(id: UInt64) -> ForwardedCommand? {
-        _read {
-            if let slot = index.slot(of: id) { yield slots[slot] } else { yield nil }
-        }
+        get { if let slot = index.slot(of: id) { slots[slot] } else { nil } }
         _modify {
             var missing: ForwardedCommand?
             if let slot = index.slot(of: id) { yield &slots[slot] } else { yield &missing }

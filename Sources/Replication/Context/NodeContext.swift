@@ -126,9 +126,7 @@ package struct NodeContext: ~Copyable {
         time.isKnown || isSoleOwner ? now.safeExpiryCutoff : WallTime(milliseconds: 0)
     }
 
-    package var timeouts: NodeTimeouts {
-        _read { yield configuration.timeouts }
-    }
+    package var timeouts: NodeTimeouts { configuration.timeouts }
 
     /// Rebuilds `routes`. Must be called whenever the topology or the peer table changes.
     mutating func rebuildRoutes() {
@@ -148,9 +146,7 @@ package struct NodeContext: ~Copyable {
         }
     }
 
-    package var limits: NodeLimits {
-        _read { yield configuration.limits }
-    }
+    package var limits: NodeLimits { configuration.limits }
 
     /// The origin (writer ID) in this node's versions: a hash of node ID and boot epoch, so it is
     /// never reused after a restart (rule V2).

@@ -346,7 +346,7 @@ extension LocalReplica {
     }
 
     package var keyChanges: KeyChangeBuffer {
-        _read { yield store.keyChanges }
+        get { store.keyChanges }
         _modify { yield &store.keyChanges }
     }
 
@@ -365,7 +365,7 @@ extension LocalReplica {
     }
 
     var withheld: WithheldRecords {
-        _read { yield persistence.withheld }
+        get { persistence.withheld }
         _modify { yield &persistence.withheld }
     }
 

@@ -27,7 +27,7 @@ struct RedisCommandContext {
 
     /// Accessed in place, so that queueing a command after MULTI does not copy the queue.
     var state: ClientState {
-        _read { yield connection.state }
+        get { connection.state }
         nonmutating _modify { yield &connection.state }
     }
 

@@ -14,7 +14,7 @@ extension NodeLimits {
 /// Reservations from the `MemoryBudget`.
 extension NodeContext {
     package var budget: MemoryBudget {
-        _read { yield replies.budget }
+        get { replies.budget }
         _modify { yield &replies.budget }
     }
 
