@@ -51,6 +51,17 @@ struct ReadinessTests {
         #expect(test.notReadyReason?.contains("missing n2") == true)
     }
 
+    @Test("a member is not ready while its connections are open but nothing comes back")
+    func unanswered() throws {
+        let test = try Self.member(of: 3, bootEpoch: 7)
+        for number in 2...3 { test.node.handle(.linkUp(Self.id(number)), at: test.now) }
+        #expect(test.notReadyReason == nil)
+        test.advance(.seconds(6))
+        let isConnected = test.node.context.isReachable(Self.id(2))
+        #expect(isConnected)
+        #expect(test.notReadyReason?.contains("reaches 1 of the 3 owners") == true)
+    }
+
     @Test("a member is not ready while most partitions lack a quorum")
     func twoReplicas() throws {
         let test = try Self.member(of: 3, bootEpoch: 7, replicas: 2)

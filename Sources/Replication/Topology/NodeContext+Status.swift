@@ -110,11 +110,17 @@ extension NodeContext {
             + " missing \(missing.shortList)"
     }
 
+    /// Whether the member is reachable and has sent something lately. Its replies use a connection
+    /// of their own, which can be missing while this node's is open.
+    private func isAnswering(_ member: NodeID) -> Bool {
+        isReachable(member) && timeSinceLastFrame(from: member) <= .seconds(5)
+    }
+
     /// Describes the loss of quorum; nil if this node reaches a majority of the nodes that own its
     /// partitions, counting itself.
     package var quorumLossReason: String? {
         guard let topology, let position = topology.position(of: id),
-            !topology.members.allSatisfy({ isReachable($0.id) })
+            !topology.members.allSatisfy({ isAnswering($0.id) })
         else { return nil }
         var owners = Set<UInt16>()
         if topology.members.count == topology.ownersPerPartition {
@@ -126,7 +132,7 @@ extension NodeContext {
             }
         }
         var missing: [String] = []
-        for owner in owners.sorted() where !isReachable(topology.members[Int(owner)].id) {
+        for owner in owners.sorted() where !isAnswering(topology.members[Int(owner)].id) {
             missing.append(name(of: topology.members[Int(owner)].id))
         }
         let reached = owners.count - missing.count
