@@ -63,13 +63,16 @@ extension Simulator {
             }
             run(until: now + Self.second / 5)
         }
+        for client in nearCaches where client.fitsAllKeys {
+            let missed = checkHits(of: client)
+            guard missed.count * 2 > workloadKeys.count else { continue }
+            violations.append(
+                "the near cache of c\(client.client) lacks \(missed) after the faults")
+        }
         let cached = nearCaches.map(lastingKeys)
         body()
         for (client, keys) in zip(nearCaches, cached) {
             let name = "the near cache of c\(client.client)"
-            if client.fitsAllKeys, keys.count * 2 < workloadKeys.count {
-                violations.append("\(name) holds only \(keys) in a calm cluster")
-            }
             let lost = checkHits(of: client).filter(keys.contains)
             if !lost.isEmpty { violations.append("\(name) lost the unchanged keys \(lost)") }
             count("unchanged key kept in a near cache", times: keys.count - lost.count)
