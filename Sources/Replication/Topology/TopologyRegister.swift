@@ -167,7 +167,7 @@ package struct TopologyRegister {
         // No proposal with a lower ballot has been decided, or can be from now on.
         guard let topology = accepted ?? current.wanted else {
             if context.votes != nil { markVerified(&context) }
-            return
+            return backoff.reset()
         }
         var next = current
         next.request.phase = .accept
