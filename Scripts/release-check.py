@@ -23,10 +23,14 @@ REPORT = "docs/internals/release-report.md"
 WORK = pathlib.Path(".build/release-check")
 SEED_PARTS, SEEDS_PER_PART = 5, 1000
 PASSED = "passed"
+# These would select fewer tests, smaller sizes or older builds.
+IGNORED_VARIABLES = """MAKEFLAGS MAKELEVEL ONLY MARK PYTEST_FLAGS PYTEST_ADDOPTS FUZZ_TARGETS
+    RACE_BUILD PROGRAMS KEYS SCALE_KEYS EXAMPLES""".split()
 
 # `command` is for the shell, with the directory of `build_products` in $PRODUCTS. The matches of
-# `summary` in its output are the part's summary, and without a match the part fails.
-Part = collections.namedtuple("Part", "command summary")
+# `summary` in its output are the part's summary, and without a match the part fails. Unless it is
+# detached, a part reads the work tree while it runs, which must therefore not change.
+Part = collections.namedtuple("Part", "command summary is_detached", defaults=[False])
 Result = collections.namedtuple("Result", "commit outcome minutes summary")
 
 
@@ -59,13 +63,17 @@ def all_parts():
         seeds = f"{base + index * SEEDS_PER_PART + 1}..{base + (index + 1) * SEEDS_PER_PART}"
         parts[f"seeds-{index + 1}"] = Part(
             f'echo "seeds {seeds}" && "$PRODUCTS/grepvine-sim" --seeds {seeds}',
-            r"^seeds \S+$|(?<=; )\d+ failed$")
+            r"^seeds \S+$|(?<=; )\d+ failed$", is_detached=True)
     for name in marked_system_tests():
-        parts[f"system-{name}"] = Part(
+        command = (
             f"make --old-file=release system-test ONLY={name} MARK='slow or root or browser'"
-            ' RELEASED="$PRODUCTS/bin" DIST="$PRODUCTS/dist"', pytest_total)
+            ' RELEASED="$PRODUCTS/bin" DIST="$PRODUCTS/dist"')
+        if name == "upgrade":
+            command += ' OLD="${OLD:?must name the binary of the previous release}"'
+        parts[f"system-{name}"] = Part(command, pytest_total)
     parts["soak"] = Part(
-        'GREPVINE_BINARY="$PRODUCTS/bin/grepvine" bench/run.sh soak', r"^\d+ of \d+ goals missed")
+        'GREPVINE_BINARY="$PRODUCTS/bin/grepvine" bench/run.sh soak', r"^\d+ of \d+ goals missed",
+        is_detached=True)
     return parts
 
 
@@ -89,6 +97,7 @@ def build_products(commit):
             if not products.exists():
                 subprocess.run(["make", "release-all"], check=True)
                 subprocess.run(["make", "--old-file=release", "dist"], check=True)
+                require_checked_out(commit)
                 copy_products(products)
     return products.resolve()
 
@@ -111,6 +120,11 @@ def is_checked_out(commit):
         "ls-files", "--others", "--exclude-standard", "--", f":!{REPORT}")
 
 
+def require_checked_out(commit):
+    if not is_checked_out(commit):
+        sys.exit(f"the work tree differs from {commit}; commit the changes and start again")
+
+
 def run_part(part, commit, log_path):
     environment = dict(os.environ)
     if "$PRODUCTS" in part.command:
@@ -119,6 +133,8 @@ def run_part(part, commit, log_path):
     with open(log_path, "w") as log:
         code = subprocess.call(part.command, shell=True, env=environment,
                                stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+    if not part.is_detached:
+        require_checked_out(commit)
     output = log_path.read_text(errors="replace")
     summary = re.findall(part.summary, output, re.M)
     skipped = re.findall(r"^SKIPPED .*", output, re.M)
@@ -181,8 +197,7 @@ def main(patterns, report):
     parts, commit, failed = all_parts(), git("rev-parse", "--short=12", "HEAD"), []
     WORK.mkdir(parents=True, exist_ok=True)
     for name in select(parts, patterns):
-        if not is_checked_out(commit):
-            sys.exit(f"the work tree differs from {commit}; commit the changes and start again")
+        require_checked_out(commit)
         result = update_report(report, parts, {}).get(name)
         if not (result and result.outcome == PASSED and is_checked_out(result.commit)):
             log_path = WORK / f"{name}.log"
@@ -201,8 +216,7 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("patterns", nargs="*", default=["*"], help="names of parts, or globs")
     parser.add_argument("--report", default=REPORT, help="a report that several clones share")
-    # The variables of the calling make, such as ONLY, must not select the tests of a part.
-    for variable in "MAKEFLAGS", "MAKELEVEL", "ONLY", "MARK", "PYTEST_FLAGS", "FUZZ_TARGETS":
+    for variable in IGNORED_VARIABLES:
         os.environ.pop(variable, None)
     try:
         sys.exit(0 if main(**vars(parser.parse_args())) else 1)

@@ -72,3 +72,9 @@ def test_nothing_runs_with_an_unknown_part_or_uncommitted_files(path):
     assert check("model", "unknown") == (1, [])
     pathlib.Path(path).write_text("")
     assert check("model") == (1, [])
+
+
+def test_no_result_is_recorded_if_the_work_tree_changes_during_a_part():
+    pathlib.Path("Makefile").write_text("model:\n\t@cat output; echo changed >>output\n")
+    commit()
+    assert check("model")[0] == 1 and REPORT.read_text() == ""
