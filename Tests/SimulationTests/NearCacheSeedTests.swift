@@ -29,7 +29,7 @@ struct NearCacheSeedTests {
             (.lostInvalidations, "and the bound is", 8),
             (.confirmationsOnArrival, "and the bound is", 10),
             (.cachedOwnWrites, "the client itself has seen", 8),
-            (.needlessInvalidations, "in a calm cluster", 8),
+            (.needlessInvalidations, "] after the faults", 8),
         ] as [(NodeConfiguration.PlantedBug, String, UInt64)])
     func findsPlantedBug(
         _ bug: NodeConfiguration.PlantedBug, message: String, lastFoundAt known: UInt64
