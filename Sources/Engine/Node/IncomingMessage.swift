@@ -162,6 +162,8 @@ struct IncomingMessage {
         case .memberReport: try deliverMemberReport(to: &node)
         case .clock:
             _ = try decode(ClockMessage.self)
+            // Every new connection carries this request, and it is never retransmitted.
+            node.replica.replyCache.lostRevocations?.observe(request, of: sender)
             node.reporter.sendReport(to: sender, &node.context, node.replica)
             node.clockSync.onClock(request, to: sender, &node.context)
         case .clockReply:

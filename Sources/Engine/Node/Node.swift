@@ -125,6 +125,8 @@ package struct Node: ~Copyable {
             configuration: configuration, id: state.id, bootEpoch: state.bootEpoch, gossip: gossip,
             firstID: firstID, now: now)
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
+        replica.replyCache.lostRevocations = LostRevocations(start: now.instant)
+        replica.replyCache.lostRevocations?.observe(firstID, of: state.id)
         started = now.instant
         writes = WritePath(firstID: firstID)
         atomicCommands = AtomicCommandCoordinator(seed: firstID)

@@ -48,6 +48,8 @@ package struct ReplyCache {
     /// Commands that their forwarding node is retrying elsewhere, each with the time until which a
     /// write from the old proposer may still arrive.
     private var revoked: [ForwardedCommandID: Instant] = [:]
+    /// Nil if this node had no previous boot, or once that boot's revocations would have expired.
+    package var lostRevocations: LostRevocations?
 
     /// - Parameter retention: How long after its start a command may still write.
     init(retention: Duration) { self.retention = retention }
@@ -78,6 +80,7 @@ package struct ReplyCache {
     /// be queried.
     package mutating func expire(now: Instant) {
         if !revoked.isEmpty { revoked = revoked.filter { $0.value > now } }
+        if let start = lostRevocations?.start, start + retention < now { lostRevocations = nil }
         guard lastRotation + retention < now, !recent.bytes.isEmpty || !previous.bytes.isEmpty
         else { return }
         rotate(now)
@@ -124,9 +127,12 @@ package struct ReplyCache {
 
     func isRevoked(_ id: ForwardedCommandID) -> Bool { !revoked.isEmpty && revoked[id] != nil }
 
+    /// Whether one of these commands is revoked, or may have been before a restart.
     func isAnyRevoked(in replies: UnsafeRawBufferPointer) -> Bool {
-        !revoked.isEmpty
-            && ForwardedReplyCodec(Array(replies)[...]).contains { revoked[$0.id] != nil }
+        guard !revoked.isEmpty || lostRevocations != nil else { return false }
+        return ForwardedReplyCodec(Array(replies)[...]).contains {
+            isRevoked($0.id) || lostRevocations?.mayContain($0.id) == true
+        }
     }
 }
 

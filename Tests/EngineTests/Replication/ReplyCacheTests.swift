@@ -64,6 +64,26 @@ struct ReplyCacheTests {
         #expect(cache.reply(to: Self.id(2))?.response == [2])
     }
 
+    @Test(
+        "after a restart, a command counts as revoked for a while unless it was forwarded later",
+        arguments: [
+            ([], 101, true), ([100], 99, true), ([100], 101, false), ([100, 200], 101, false),
+            // The forwarding node has restarted too, and its IDs begin elsewhere.
+            ([100], 1 << 50, true), ([1 << 50, 100], 101, false),
+        ] as [([UInt64], UInt64, Bool)])
+    func restart(observed: [UInt64], command: UInt64, isRevoked: Bool) {
+        var cache = ReplyCache(retention: Self.retention)
+        cache.lostRevocations = LostRevocations(start: .start)
+        for id in observed { cache.lostRevocations?.observe(id, of: Self.node) }
+        var replies = ByteWriter()
+        ForwardedReplyCodec.write([UInt8](), to: Self.id(command), in: &replies)
+        for (age, expected) in [(Self.retention, isRevoked), (Self.retention * 2, false)] {
+            cache.expire(now: Instant.start + age)
+            let result = replies.bytes.withUnsafeBytes { cache.isAnyRevoked(in: $0) }
+            #expect(result == expected)
+        }
+    }
+
     @Test("the cache is bounded and reports from which timestamp it is complete")
     func forgets() {
         var cache = ReplyCache(retention: Self.retention)
@@ -113,6 +133,7 @@ struct ReplyCacheTests {
                 replica.handlePrepare(
                     PaxosPrepareMessage(ballot), on: $0, Partition(of: key), &context)
             }
+            replica.replyCache.lostRevocations?.observe(0, of: Self.node)
             if isRevoked { replica.replyCache.revoke(Self.id(1), now: context.now.instant) }
             let newer = Record(key: key, version: context.clock.next(at: context.now.wall))
             _ = replica.merge(newer.encoded(), expected: nil, &context)
