@@ -39,13 +39,16 @@ package struct AtomicExpiryChange {
 }
 
 extension AtomicExpiryChange {
-    /// Replaces a mutation that would bring back a value which FLUSHALL has deleted since it was
-    /// read. Returns nil for any other mutation.
-    init?(ifFlushed mutation: Mutation, _ replica: borrowing LocalReplica) {
+    /// Replaces a mutation that would move a value above a FLUSHALL that has deleted it, or above
+    /// the purge horizon, below which another owner may hold a newer write. Returns nil for any
+    /// other mutation.
+    init?(ifTooOld mutation: Mutation, isSoleOwner: Bool, _ replica: borrowing LocalReplica) {
         guard let change = mutation.expiryChange,
-            case .successorOf(let seen) = mutation.versionChoice,
-            seen.clock <= replica.flushFences.flushedUpTo
+            case .successorOf(let seen) = mutation.versionChoice
         else { return nil }
+        let isFlushed = seen.clock <= replica.flushFences.flushedUpTo
+        let isBelowHorizon = replica.horizons.rejects(seen.clock, in: Partition(of: mutation.key))
+        guard isFlushed || (isBelowHorizon && !isSoleOwner) else { return nil }
         self.init(change: change, key: mutation.key, seen: seen)
     }
 }

@@ -36,7 +36,8 @@ package struct WritePath: ~Copyable {
         _ mutation: Mutation, level: Consistency, purpose: PendingWrite.Purpose, deadline: Instant,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        if let atomic = AtomicExpiryChange(ifFlushed: mutation, replica) {
+        let isSoleOwner = context.isSoleOwner
+        if let atomic = AtomicExpiryChange(ifTooOld: mutation, isSoleOwner: isSoleOwner, replica) {
             return context.events.append(.changeExpiry(atomic, deadline: deadline))
         }
         let partition = Partition(of: mutation.key)
@@ -97,6 +98,7 @@ package struct WritePath: ~Copyable {
         case .successorOf(let seen) where replica.isAffectedByEviction(context):
             return self.chooseVersion(.above(seen), partition, &context, replica)
         case .successorOf(let seen):
+            // Only a sole owner gets here with a version below the horizon.
             let horizon = Version.upperBound(replica.horizons.horizon(of: partition))
             return (max(seen, horizon).successor(salt: salt(&context)), .aboveQuorum)
         }

@@ -59,6 +59,30 @@ struct ExpiryChangeTests {
         #expect(Self.call(["GET", "k"], on: writer, in: cluster) == "$-1\r\n")
     }
 
+    @Test("a stale value below the purge horizon does not replace a newer one")
+    func staleBelowHorizon() {
+        let cluster = ThreeNodeCluster { _ in }
+        let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))
+        #expect(Self.call(["SET", "k", "6"], on: writer, in: cluster) == "+OK\r\n")
+        cluster.isolated = [0]
+        #expect(Self.call(["SET", "k", "7"], on: writer, in: cluster) == "+OK\r\n")
+        let partition = Partition(of: "k" as Key)
+        var horizons = coordinator.node.replica.horizons
+        horizons.reset(partition, above: cluster.nodes[1].node.context.clock.latest)
+        coordinator.node.replica.restoreHorizon(horizons.entry(of: partition))
+        cluster.isolated = []
+        let request = Request.expire("k", .after(.seconds(100)), .one)
+        coordinator.node.handle(
+            .request(request, RequestID(session: 1, number: 1), deadline: nil), at: coordinator.now)
+        coordinator.node.endBatch()
+        for _ in 0..<1000 {
+            _ = cluster.exchange()
+            cluster.advance(.milliseconds(1))
+        }
+        #expect(Self.call(["GET", "k"], on: writer, in: cluster) == "$1\r\n7\r\n")
+        #expect(Self.call(["PERSIST", "k"], on: writer, in: cluster) == ":1\r\n")
+    }
+
     @Test("the write and the expiry both take effect", arguments: cases, [false, true])
     func concurrentWrite(_ example: Case, evicts: Bool) {
         let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
