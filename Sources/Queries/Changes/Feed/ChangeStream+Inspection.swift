@@ -82,7 +82,23 @@ extension ChangeStream {
             // In a followed grep, the owner that has the later version matches it.
             case .drop, .superseded: candidate.stage = .dropped
             }
+            if candidate.stage != .dropped { noteSilentOwners(of: candidate, replies, topology) }
         }
+    }
+
+    /// The owners that have not replied may have had a later state since before the reader's start.
+    /// A reader that gets the candidate needs that state too, so they must not cause its drop.
+    private func noteSilentOwners(
+        of candidate: FeedCandidate, _ replies: [InspectionRule.Reply], _ topology: Topology
+    ) {
+        let partition = Partition(of: candidate.key)
+        let silent = sources.indices.filter { index in
+            let node = sources[index].node
+            return node != candidate.source && topology.isOwner(node, of: partition)
+                && !replies.contains { $0.source?.node == node }
+        }
+        guard silent.count >= topology.quorumIntersection(of: partition) else { return }
+        for index in silent { sources[index].forgetStart() }
     }
 
     /// Rewinds the sources of the candidates about which too few owners have replied, if this node

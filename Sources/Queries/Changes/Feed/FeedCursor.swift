@@ -17,7 +17,8 @@ package struct FeedCursor: Equatable {
         var coverageVersion = Instant.start
         /// The partitions in that coverage of which the journal is not a witness (rule F4).
         var unproven = PartitionSet()
-        /// Whether `firstOffset` is the reader's start, and not the end of a hole.
+        /// Whether `firstOffset` is the reader's start, and not the end of a hole. It is cleared
+        /// if the reader may have received an older state than the node had then (rule F3).
         package var isFromStart = false
         /// Whether the last entries that the reader missed were discarded because of their age.
         var wasTrimmed = false

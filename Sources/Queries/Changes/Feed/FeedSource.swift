@@ -164,6 +164,9 @@ extension FeedSource {
     /// Moves the position past an entry.
     mutating func pass(to offset: UInt64) { progress?.position.offset = offset }
 
+    /// Records that the reader may need states that the node had before the reader's start.
+    mutating func forgetStart() { progress?.isFromStart = false }
+
     /// Applies the end of a batch.
     mutating func end(_ batch: JournalBatchMessage) {
         pass(to: batch.reached.offset)
