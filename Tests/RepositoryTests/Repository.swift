@@ -17,8 +17,10 @@ enum Repository {
 
     static func file(_ path: String) -> TextFile? { files.first { $0.path == path } }
 
-    /// Build products and version control data, which are not checked.
-    private static let skipped: Set<String> = [".git", ".build", ".swiftpm", ".DS_Store", "dist"]
+    /// Build products, the benchmarks' downloads and version control data, which are not checked.
+    private static let skipped: Set<String> = [
+        ".git", ".build", ".swiftpm", ".DS_Store", "corpus", "dist",
+    ]
 
     private static func paths(in folder: String) -> [String] {
         let url = folder.isEmpty ? root : root.appending(path: folder)
