@@ -86,8 +86,8 @@ extension ChangeStream {
         }
     }
 
-    /// The owners that have not replied may have had a later state since before the reader's start.
-    /// A reader that gets the candidate needs that state too, so they must not cause its drop.
+    /// Clears `isFromStart` for the owners that have not replied, if they could hide a later state
+    /// from before the reader's start. A reader that gets the candidate needs that state too (F3).
     private func noteSilentOwners(
         of candidate: FeedCandidate, _ replies: [InspectionRule.Reply], _ topology: Topology
     ) {
