@@ -112,6 +112,8 @@ extension Client {
 
     /// Sets the time to live of a key, like Redis's `PEXPIRE`.
     ///
+    /// A change of expiry can need a majority of the key's owners even at `.one`.
+    ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
     ///   - time: The time to live, measured on the cluster's clock.
@@ -131,6 +133,8 @@ extension Client {
 
     /// Sets the time at which a key expires, like Redis's `PEXPIREAT`.
     ///
+    /// A change of expiry can need a majority of the key's owners even at `.one`.
+    ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
     ///   - time: The wall-clock time of expiry, with millisecond precision.
@@ -149,6 +153,8 @@ extension Client {
     }
 
     /// Removes the expiry of a key, like Redis's `PERSIST`.
+    ///
+    /// A change of expiry can need a majority of the key's owners even at `.one`.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.

@@ -44,6 +44,10 @@ package struct PaxosPromises: Sendable {
     private var highestBallots: [HybridTimestamp] = []
     /// The keys whose promise has ended, for prepares that wait. The caller removes the entries.
     package var freed: [KeyHash] = []
+    /// The keys for which recovery has stored a record below the promise (design decision 0144).
+    private var provisional: Set<KeyHash> = []
+    /// No version at or above this one has ever been provisional.
+    package private(set) var provisionalLimit = Version.zero
     private var nextScan = Instant.start
 
     private static let bucketCount = 1 << 10
@@ -72,6 +76,33 @@ package struct PaxosPromises: Sendable {
     /// The transaction that holds the key's promise, if any.
     package func transaction(of hash: KeyHash) -> CommitRecord.ID? {
         index.slot(of: hash.bits).flatMap { slots[$0].transaction }
+    }
+
+    /// Whether the key's promise was granted at or before `time`.
+    package func isHeld(_ hash: KeyHash, since time: Instant) -> Bool {
+        index.slot(of: hash.bits).map { slots[$0].grantedAt <= time } ?? false
+    }
+
+    package var hasProvisionalKeys: Bool { !provisional.isEmpty }
+
+    package func hasProvisionalKeys(in partition: Partition) -> Bool {
+        hasProvisionalKeys && provisional.contains { $0.partition == partition }
+    }
+
+    package var provisionalKeys: [Key] {
+        provisional.compactMap { index.slot(of: $0.bits) }.map { slots[$0].key }.sorted()
+    }
+
+    /// Makes the versions below the key's promise provisional, until that promise ends.
+    package mutating func markProvisional(_ hash: KeyHash) {
+        guard let ballot = ballot(of: hash) else { return }
+        provisional.insert(hash)
+        provisionalLimit = max(provisionalLimit, ballot)
+    }
+
+    /// Whether a proposer that has not read this version may still overwrite it.
+    package func isProvisional(_ version: Version, of hash: KeyHash) -> Bool {
+        hasProvisionalKeys && provisional.contains(hash) && version < ballot(of: hash) ?? .zero
     }
 
     /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
@@ -209,6 +240,7 @@ package struct PaxosPromises: Sendable {
     private mutating func remove(_ hash: KeyHash) {
         guard let slot = index.slot(of: hash.bits) else { return }
         index.remove(hash.bits, slot: slot)
+        if hasProvisionalKeys { provisional.remove(hash) }
         (slots[slot].isOpen, slots[slot].key) = (false, Key([]))
         freed.append(hash)
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }

@@ -23,6 +23,9 @@ package struct ReplicaReadReply: Hashable, Sendable {
     /// The replica restarted without some writes that it had acknowledged and is not in sync yet
     /// (rule R5).
     package var isRecovering: Bool
+    /// `isRecovering` is set only because the record is below an open promise. The reply counts for
+    /// a Paxos round that rewrites the key (design decision 0144).
+    package var isProvisional = false
     /// For an absent key, the partition's stable point. All owners agreed on the data up to this
     /// timestamp, so any version at or below it was deleted and its tombstone purged (rule T4).
     package private(set) var stablePoint = HybridTimestamp(rawValue: 0)

@@ -58,7 +58,9 @@ extension KeyspaceQueryCoordinator {
         guard context.isOwner(of: partition), context.isSoleOwner || context.time.isKnown else {
             return false
         }
-        guard replica.partitions.countsForQuorum(partition) else { return false }
+        guard replica.partitions.countsForQuorum(partition),
+            !replica.promises.hasProvisionalKeys(in: partition)
+        else { return false }
         return allowsStale || !replica.state(of: partition, context).hasMissedWrites
     }
 

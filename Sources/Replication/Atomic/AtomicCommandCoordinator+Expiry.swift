@@ -21,8 +21,21 @@ package struct AtomicExpiryChange {
         return AtomicCommand(batching: [AtomicCommand("exists"), change])
     }
 
+    /// Replies to the request. The command has waited only for a majority, so at ALL a read must
+    /// confirm it first.
+    func finish(with result: Response, until deadline: Instant, _ context: inout NodeContext) {
+        let response = response(from: result, context)
+        guard change.level == .all, case .written(let receipt) = response else {
+            return context.reply(response, to: change.request)
+        }
+        let read = QuorumReadRequest(
+            key: key, ballot: nil, purpose: .confirmExpiry(change.request, receipt),
+            atLeast: .zero, deadline: deadline, level: .all)
+        context.events.append(.read(read))
+    }
+
     /// Converts the response to the command into the response to the request.
-    func response(from response: Response, _ context: borrowing NodeContext) -> Response {
+    private func response(from response: Response, _ context: borrowing NodeContext) -> Response {
         guard case .atomic(let reply, let version) = response else { return response }
         guard case .array(let replies) = reply, replies.count == 2,
             case .integer(let changed) = replies[1]
@@ -53,13 +66,29 @@ extension AtomicExpiryChange {
     }
 }
 
+extension WriteReceipt {
+    /// The response to a write that a majority has stored, after a read from all of its `owners`.
+    func response(
+        confirmedBy outcome: ReadCoordinator.Outcome, on owners: Int,
+        _ context: borrowing NodeContext
+    ) -> Response {
+        guard case .failed(let quorumFailure) = outcome else {
+            return .written(
+                WriteReceipt(version: version, acks: owners, owners: owners, existed: existed))
+        }
+        let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+        return .failure(Failure(failure.code, cause: failure.cause, outcome: .unknown))
+    }
+}
+
 extension AtomicCommandCoordinator {
     package mutating func execute(
         _ expiry: AtomicExpiryChange, until deadline: Instant, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         execute(
-            expiry.command, on: expiry.key, .expiryChange(expiry), until: deadline, &context,
+            expiry.command, on: expiry.key, .expiryChange(expiry, deadline: deadline),
+            until: deadline, &context,
             &replica)
     }
 }

@@ -50,7 +50,9 @@ extension AtomicCommandCoordinator {
             handleRecoveryRead(requestID, outcome, &context, &replica)
         case .chunk(let collection, let name):
             handleChunkRead(name, of: collection, outcome, &context, &replica)
-        case .get, .watch, .trackedGet, .feed, .delete, .expire, .set, .writeConflict: break
+        case .get, .watch, .trackedGet, .feed, .delete, .expire, .confirmExpiry, .set,
+            .writeConflict:
+            break
         }
     }
 
@@ -359,9 +361,8 @@ extension AtomicCommandCoordinator {
             handleCommitRecord(response, of: transaction, &context, &replica)
         case .orphanCheck(let collection):
             deleteOrphanChunks(collection, holding: response, &context)
-        case .expiryChange(let expiry):
-            let receipt = expiry.response(from: response, context)
-            context.reply(receipt, to: expiry.change.request)
+        case .expiryChange(let expiry, let deadline):
+            expiry.finish(with: response, until: deadline, &context)
         case .systemRecord(let request, let id):
             context.reply(request.response(from: response, context), to: id)
         case .computeLease(let id):

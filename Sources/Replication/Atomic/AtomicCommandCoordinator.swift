@@ -134,7 +134,7 @@ package struct QueuedCommand {
         /// chunks.
         case orphanCheck(Key)
         /// A client's request to change an expiry, which expects a write receipt.
-        indirect case expiryChange(AtomicExpiryChange)
+        indirect case expiryChange(AtomicExpiryChange, deadline: Instant)
         /// A request for a system record, which expects an entry or a write receipt.
         indirect case systemRecord(SystemRecordRequest, RequestID)
         /// A client's command on the lease record of a key. The reply has no version, because the

@@ -98,6 +98,7 @@ package struct QuorumReadRequest {
     /// The version of the local record, if the round of this queue has just read it. The read may
     /// then end with `localCopyConfirmed` instead of returning the record.
     var localCopy: (version: Version, queue: CommandQueue)?
+    var level = Consistency.quorum
 }
 
 /// The write of one record of an atomic command or transaction; see `NodeContext.write`.

@@ -16,6 +16,8 @@ package struct PendingRead {
         case delete(RequestID, Consistency, retrying: Version?)
         /// A change of expiry, which rewrites the value that was read.
         indirect case expire(ExpiryChange)
+        /// A read at ALL, whose read repair brings an atomic change of expiry to every owner.
+        indirect case confirmExpiry(RequestID, WriteReceipt)
         /// A SET that reads first, to preserve the key's expiry or to choose a version above the
         /// stored one.
         indirect case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)

@@ -17,7 +17,7 @@ extension ReadPath {
         _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         read(
-            request.key, level: .quorum, atLeast: request.atLeast, ballot: request.ballot,
+            request.key, level: request.level, atLeast: request.atLeast, ballot: request.ballot,
             purpose: request.purpose, deadline: request.deadline, &context, &replica)
     }
 

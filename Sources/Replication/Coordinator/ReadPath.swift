@@ -181,7 +181,16 @@ package struct ReadPath: ~Copyable {
         guard !isOverdue else { return handleTimer(id, &context, &replica) }
         // The replica is in another epoch. The read restarts when this node adopts that epoch, and
         // is hedged or resent if the replica is behind (rule M1).
-        guard let reply else { return }
+        guard var reply else { return }
+        if reply.isProvisional, let read = generalPath[id] {
+            if case .atomic = read.purpose {
+                generalPath[id]?.purpose = .atomic(rewrites: true)
+                reply.isRecovering = false
+            } else if read.ballot != nil {
+                // Retries of a transaction would keep the promise from becoming overdue.
+                context.events.append(.rewriteNeeded(read.key))
+            }
+        }
         if let startedAt = generalPath[id]?.startedAt {
             context.recordReply(from: owner, after: context.now.instant - startedAt)
         }
@@ -294,6 +303,10 @@ package struct ReadPath: ~Copyable {
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
             .trackedGet, .feed:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
+        case .confirmExpiry(let request, let receipt):
+            let owners = read.coordinator.owners.count
+            return context.reply(
+                receipt.response(confirmedBy: outcome, on: owners, context), to: request)
         default: break
         }
         if case .failed(let quorumFailure) = outcome {
@@ -328,7 +341,7 @@ package struct ReadPath: ~Copyable {
             context.reply(.atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: request)
         case .expire(let change): expire(read, outcome, change, &context, replica)
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet, .feed:
+            .trackedGet, .feed, .confirmExpiry:
             break
         case .set(let request, var mutation, let level, let keepsExpiry):
             if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
@@ -345,7 +358,7 @@ extension PendingRead.Purpose {
     var request: RequestID? {
         switch self {
         case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
-        case .watch(let request, _): request
+        case .watch(let request, _), .confirmExpiry(let request, _): request
         case .expire(let change): change.request
         case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
             .trackedGet, .feed:

@@ -10,6 +10,8 @@ enum MetadataRecord: Hashable {
     /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
     /// command or transaction ends (rule C2).
     case promise(Version, Key, transaction: CommitRecord.ID?)
+    /// Recovery has stored a record below the key's promise (design decision 0144).
+    case provisional(Key)
     /// Values were evicted, so repair must not restore older versions from other owners (rule E1).
     case evictions
     /// Replaces `evictions` under `volatile-s3fifo`: no later version is in the eviction history.
@@ -44,6 +46,9 @@ enum MetadataRecord: Hashable {
                 bytes.write(transaction.packed)
                 bytes.write(transaction.ballot)
             }
+            bytes.write(raw: key.bytes)
+        case .provisional(let key):
+            bytes.write(10 as UInt8)
             bytes.write(raw: key.bytes)
         case .progress(let marker, let member):
             bytes.write(6 as UInt8)
@@ -113,6 +118,9 @@ enum MetadataRecord: Hashable {
         case 9:
             guard let clock = reader.readUInt64(), reader.remaining == 0 else { return nil }
             self = .evictionsUpTo(HybridTimestamp(rawValue: clock))
+        case 10:
+            guard let key = reader.readRestOfKey() else { return nil }
+            self = .provisional(key)
         default: return nil
         }
     }

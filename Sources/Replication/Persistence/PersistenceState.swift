@@ -145,6 +145,9 @@ extension PersistenceState {
             let stored = key.bytes.withUnsafeBytes { store.find($0, hash)?.version }
             guard isIntact, stored ?? .zero < ballot else { return }
             promises.restore(ballot, key, hash, for: transaction, now: context.now.instant)
+        case .provisional(let key):
+            promises.markProvisional(
+                key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) })
         case .clock(let latest): context.clock.advance(latest)
         case .progress(let marker, let member):
             let isOwn = member == context.id
@@ -266,6 +269,7 @@ extension PersistenceState {
     ) -> Checkpoint {
         var records = horizons.entries.map { MetadataRecord.horizon($0) }
         records += promises.all.map { .promise($0.ballot, $0.key, transaction: $0.transaction) }
+        records += promises.provisionalKeys.map { .provisional($0) }
         if let loggedEvictions { records.append(loggedEvictions) }
         records += [.clock(context.clock.latest), .logEnd(store.logEnd)]
         records += withheld.loggedRoots.map { .withheldRoot($0) }

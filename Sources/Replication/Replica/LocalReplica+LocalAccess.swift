@@ -20,7 +20,9 @@ extension LocalReplica {
         guard Key.isValid(key),
             canReadLocally(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsCoordinator }
-        if hasIntent(hash), level ?? context.configuration.readConsistency != .one {
+        if hasIntent(hash) || promises.hasProvisionalKeys(in: partition),
+            level ?? context.configuration.readConsistency != .one
+        {
             return .needsCoordinator
         }
         guard let record = load(key, hash, &context), record.isLive(at: context.now.wall) else {

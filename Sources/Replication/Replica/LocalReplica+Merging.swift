@@ -89,7 +89,9 @@ extension LocalReplica {
         _ version: Version, in partition: Partition, isFromThisBoot: Bool = false,
         _ context: borrowing NodeContext
     ) -> Bool? {
-        guard hasHistory(at: version.clock, in: partition, context) else { return nil }
+        guard hasHistory(at: version.clock, in: partition, context),
+            version >= promises.provisionalLimit
+        else { return nil }
         return store.wasStored(version, isFromThisBoot: isFromThisBoot)
     }
 

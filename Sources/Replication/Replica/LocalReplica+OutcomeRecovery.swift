@@ -39,7 +39,8 @@ extension LocalReplica {
         let stored = key.bytes.withUnsafeBytes { bytes in
             store.find(bytes, store.hash(of: bytes, partition: partition))?.version
         }
-        return stored == version ? true : wasStored(version, in: partition, context)
+        return stored == version && version >= promises.provisionalLimit
+            ? true : wasStored(version, in: partition, context)
     }
 
     /// Caches the replies to forwarded atomic commands, which a proposer sends along with the

@@ -35,6 +35,14 @@ extension LocalReplica {
         return recordPromise(promise, on: key, hash, context)
     }
 
+    /// Returns the reply to a write that this replica has stored.
+    @inline(__always)
+    func acknowledgement(of record: RecordView, _ hash: KeyHash) -> WriteCoordinator.Reply {
+        partitions.countsForQuorum(hash.partition)
+            && !promises.isProvisional(record.version, of: hash)
+            ? .accepted : .acceptedWhileRecovering
+    }
+
     /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
     ///
     /// A proposer's read repair passes its own promise, but not one that it has preempted. The

@@ -85,7 +85,12 @@ extension LocalReplica {
         let state: ReplicaReadReply.State =
             record.kind == .tombstone
             ? .tombstone : record.isExpired(at: context.now.wall) ? .expired : .value
-        return ReplicaReadReply(version: record.version, state: state, isRecovering: isRecovering)
+        var reply = ReplicaReadReply(version: record.version, state: state)
+        reply.isProvisional =
+            !isRecovering && promises.hasProvisionalKeys
+            && promises.isProvisional(record.version, of: store.hash(of: key, partition: partition))
+        reply.isRecovering = isRecovering || reply.isProvisional
+        return reply
     }
 
     /// Fast-path variant of `readReply`. Returns nil if the reply needs more than a version: the
@@ -98,7 +103,7 @@ extension LocalReplica {
     ) -> (version: Version, state: ReplicaReadReply.State)? {
         // Most reads find a live value and can skip building the full reply.
         if let record, record.isLive(at: context.now.wall), context.time.isKnown,
-            partitions.countsForQuorum(partition)
+            partitions.countsForQuorum(partition), !promises.hasProvisionalKeys
         {
             return (record.version, .value)
         }

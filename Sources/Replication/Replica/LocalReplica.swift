@@ -77,13 +77,13 @@ extension LocalReplica {
             {
                 promises.end(upTo: record.version, of: hash)
             }
-            return partitions.countsForQuorum(hash.partition) ? .accepted : .acceptedWhileRecovering
+            return acknowledgement(of: record, hash)
         // Only newer writes have arrived since the atomic command's read, so its write counts as
         // applied and then overwritten.
         case .superseded where promise == record.version:
             promises.end(upTo: record.version, of: hash)
             store.recordSuperseded(record.version)
-            return partitions.countsForQuorum(hash.partition) ? .accepted : .acceptedWhileRecovering
+            return acknowledgement(of: record, hash)
         case .conflictingValue:
             reportVersionReuse(record, &context)
             return .refused(.badRequest)
@@ -242,6 +242,12 @@ extension LocalReplica {
         }
         promises.release(ballot, of: hash)
         return false
+    }
+
+    /// Makes the key's record provisional until its promise ends. Returns false if the log is full.
+    mutating func markProvisional(_ key: Key, _ hash: KeyHash) -> Bool {
+        promises.markProvisional(hash)
+        return persistence.append(.provisional(key), to: &store)
     }
 
     package mutating func releasePromise(_ ballot: Version, on key: Key, _ partition: Partition) {

@@ -22,7 +22,7 @@ struct RepairMergeResult {
 
 extension LocalReplica {
     /// Whether a record from another owner can be merged now. If not, it must be copied again.
-    func admits(
+    mutating func admits(
         copy record: RecordView, _ hash: KeyHash, from sender: PurgeHorizon,
         _ context: inout NodeContext
     ) -> Bool {
@@ -35,8 +35,13 @@ extension LocalReplica {
             return false
         }
         // A promise blocks older records until its atomic command has ended (rule C2).
-        guard !promises.isEmpty, let promise = promises.ballot(of: hash) else { return true }
-        return promiseRejection(record, hash, promising: promise, to: nil) == nil
+        guard !promises.isEmpty, let promise = promises.ballot(of: hash),
+            promiseRejection(record, hash, promising: promise, to: nil) != nil
+        else { return true }
+        // Ending the promise may need this replica, so recovery does not wait for long.
+        return partitions.isRecovering(hash.partition)
+            && promises.isHeld(hash, since: context.now.instant - context.timeouts.operation)
+            && markProvisional(Key(Array(record.key)), hash)
     }
 
     /// Merges concatenated records from another owner, whose purge horizons were `horizons` when it
@@ -63,5 +68,4 @@ extension LocalReplica {
         }
         return merged
     }
-
 }

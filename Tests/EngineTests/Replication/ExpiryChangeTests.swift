@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import GrepvineStorage
 import Testing
 
 @testable import GrepvineEngine
@@ -81,6 +82,34 @@ struct ExpiryChangeTests {
         }
         #expect(Self.call(["GET", "k"], on: writer, in: cluster) == "$1\r\n7\r\n")
         #expect(Self.call(["PERSIST", "k"], on: writer, in: cluster) == ":1\r\n")
+    }
+
+    @Test("an atomic change at ALL succeeds only if every owner has it", arguments: [true, false])
+    func atomicAtAll(thirdOwnerReturns: Bool) throws {
+        let cluster = ThreeNodeCluster { _ in }
+        let coordinator = cluster.nodes[1]
+        #expect(Self.call(["SET", "k", "6"], on: cluster.client, in: cluster) == "+OK\r\n")
+        let id = RequestID(session: 1, number: 1)
+        let change = ExpiryChange(request: id, expiration: .after(.seconds(100)), level: .all)
+        cluster.isolated = [0]
+        coordinator.node.context.events.append(
+            .changeExpiry(
+                AtomicExpiryChange(change: change, key: "k", seen: .zero),
+                deadline: coordinator.now.instant + .seconds(2)))
+        coordinator.node.endBatch()
+        var response: Response?
+        for step in 0..<60 where response == nil {
+            if step == 15, thirdOwnerReturns { cluster.isolated = [] }
+            cluster.run(for: .milliseconds(50))
+            for case .reply(let reply, id) in coordinator.effects { response = reply }
+        }
+        let changed = cluster.nodes.count { $0.node.store.find("k" as Key)?.expiry != nil }
+        switch try #require(response) {
+        case .written(let receipt): #expect(thirdOwnerReturns && receipt.acks == 3 && changed == 3)
+        case .failure(let failure):
+            #expect(!thirdOwnerReturns && !failure.isDefinite && changed == 2)
+        default: Issue.record("unexpected response")
+        }
     }
 
     @Test("the write and the expiry both take effect", arguments: cases, [false, true])

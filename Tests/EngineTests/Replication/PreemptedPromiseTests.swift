@@ -72,6 +72,66 @@ struct PreemptedPromiseTests {
         }
     }
 
+    /// Makes node 1 copy `record` during recovery, below an old promise for `ballot`.
+    private func recover(_ record: Record, below ballot: Version) throws {
+        #expect(promise(ballot, at: 1))
+        let partition = Partition(of: key)
+        let peers = [0, 2].map { cluster.nodes[$0].node.id }
+        func copy() -> Bool? {
+            cluster.nodes[1].node.withReplica { replica, context in
+                record.encoded().withUnsafeBytes {
+                    replica.mergeCopies(
+                        $0, from: HorizonList(partition, replica.horizons[partition]),
+                        accepts: { _ in true }, &context)?.isComplete
+                }
+            }
+        }
+        let (topology, id) = (try #require(cluster.nodes[1].topology), cluster.nodes[1].node.id)
+        cluster.nodes[1].node.replica.partitions.beginRecovery(ofAllIn: topology, as: id)
+        #expect(copy() == false, "the proposer may still be running")
+        cluster.run(for: cluster.nodes[1].node.context.timeouts.operation)
+        #expect(copy() == true)
+        for peer in peers {
+            cluster.nodes[1].node.replica.partitions.recordCopy(
+                partition, from: peer, peerIsInSync: true)
+        }
+    }
+
+    private func readReply(on test: TestNode) -> ReplicaReadReply {
+        test.node.withReplica { replica, context in
+            key.bytes.withUnsafeBytes { replica.readReply($0, Partition(of: key), context) }
+        }
+    }
+
+    @Test("a record that recovery stores below a promise counts only after a rewrite (C2)")
+    func provisionalRecord() throws {
+        cluster.isolated = [2]
+        let stopped = cluster.nodes[2].node.id
+        for test in cluster.nodes[..<2] { test.node.handle(.linkDown(stopped), at: test.now) }
+        let (unacknowledged, late) = (record("unacknowledged"), record("late"))
+        #expect(accept(unacknowledged, at: 0) == .accepted)
+        try recover(unacknowledged, below: late.version)
+        #expect(readReply(on: cluster.nodes[1]).isRecovering)
+        #expect(accept(unacknowledged, at: 1) == .acceptedWhileRecovering)
+        #expect(!cluster.call([["GET", "k"]]).reply.contains("unacknowledged"))
+
+        let checkpoint = cluster.nodes[1].node.withReplica { $0.makeCheckpoint($1).checkpoint }
+        let restored = TestNode().node.withReplica { replica, context in
+            var checkpoint = checkpoint
+            checkpoint.owner = context.id
+            replica.restore(
+                PersistedLogContents(segments: [], checkpoint: checkpoint, isIntact: true), &context
+            )
+            return replica.promises.provisionalKeys
+        }
+        #expect(restored == [key])
+
+        #expect(returns("unacknowledged", [["SET", "k", "unused", "IFEQ", "old", "GET"]]))
+        #expect(readReply(on: cluster.nodes[1]).version > late.version)
+        #expect(accept(unacknowledged, at: 1) != .accepted, "the history must not count it either")
+        #expect(returns("unacknowledged", [["GET", "k"]]))
+    }
+
     @Test("after a restart, a replica does not deny a version below a logged promise (W2)")
     func restart() {
         let (earlier, ballot) = (record("a").version, record("b").version)

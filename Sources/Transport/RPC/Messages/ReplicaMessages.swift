@@ -267,7 +267,8 @@ package struct ReadReplyMessage {
     }
 
     private static func write(code: UInt64, _ reply: ReplicaReadReply, to body: inout ByteWriter) {
-        body.write(code | UInt64(reply.state.rawValue) << 8 | (reply.isRecovering ? 1 << 16 : 0))
+        let flags: UInt64 = (reply.isRecovering ? 1 : 0) | (reply.isProvisional ? 2 : 0)
+        body.write(code | UInt64(reply.state.rawValue) << 8 | flags << 16)
         let clock = reply.state == .absent ? reply.stablePoint : reply.version.clock
         body.write(clock.rawValue)
         body.write(reply.version.origin)
@@ -278,7 +279,7 @@ package struct ReadReplyMessage {
     package init?(decoding body: UnsafeRawBufferPointer) {
         guard body.count >= 24 else { return nil }
         let header = body.word(at: 0)
-        guard header >> 17 == 0,
+        guard header >> 18 == 0,
             let state = ReplicaReadReply.State(rawValue: UInt8(truncatingIfNeeded: header >> 8))
         else { return nil }
         let (version, isRecovering) = (body.version(at: 8), header & 1 << 16 != 0)
@@ -287,6 +288,7 @@ package struct ReadReplyMessage {
             guard version.origin == 0 else { return nil }
             reply = .absent(stablePoint: version.clock, isRecovering: isRecovering)
         }
+        reply.isProvisional = header & 1 << 17 != 0
         switch (header & 0xff, body.count) {
         case (0, 24): self.reply = nil
         case (1, 24): self.reply = reply
