@@ -76,6 +76,21 @@ struct PaxosPromisesTests {
         #expect(promises.ballot(of: Self.hash) == Self.version(5))
     }
 
+    @Test("proposers that preempt a promise and release it cannot keep it from being reported")
+    func overdueDespitePreemption() {
+        var promises = PaxosPromises()
+        _ = Self.grant(5, to: &promises)
+        let reportedAt = (1...24).filter { step in
+            let (now, ballot) = (
+                Self.start + .milliseconds(500) * step, Self.version(5 + UInt64(step))
+            )
+            _ = promises.grant(ballot, "key", Self.hash, now: now)
+            promises.release(ballot, of: Self.hash)
+            return !promises.overdue(since: now - .seconds(1), now: now).keys.isEmpty
+        }
+        #expect(reportedAt == [11, 22])
+    }
+
     @Test("many overdue promises are reported in portions, each promise once")
     func overdueInPortions() {
         var promises = PaxosPromises()

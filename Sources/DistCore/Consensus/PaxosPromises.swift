@@ -16,6 +16,8 @@ package struct PaxosPromises: Sendable {
         let grantedAt: Instant
         /// When the promise was granted, or last reported by `overdue` as held for too long.
         var lastReported: Instant
+        /// Since when the key has been promised to any ballot without being written or reported.
+        var stalledSince: Instant
         /// The multi-key transaction that holds this promise, if any. No higher ballot can preempt
         /// the promise while the transaction's outcome is unknown.
         var transaction: CommitRecord.ID?
@@ -148,7 +150,7 @@ package struct PaxosPromises: Sendable {
         let held = index.slot(of: hash.bits)
         let promise = Promise(
             key: key, hash: hash, ballot: ballot, grantedAt: now, lastReported: now,
-            transaction: transaction,
+            stalledSince: held.map { slots[$0].stalledSince } ?? now, transaction: transaction,
             preempted: held.map { slots[$0].preemptedAfterTakeover } ?? [])
         let slot = held ?? index.insert(hash.bits)
         if slot == slots.count { slots.append(promise) } else { slots[slot] = promise }
@@ -206,6 +208,7 @@ package struct PaxosPromises: Sendable {
             remove(hash)
         } else {
             slots[slot].preempted.removeAll { $0 <= ballot }
+            slots[slot].stalledSince = slots[slot].grantedAt
         }
     }
 
@@ -247,7 +250,9 @@ package struct PaxosPromises: Sendable {
     }
 
     /// Returns the keys (ascending) and the transactions whose promises were granted or last
-    /// reported at or before `time`. Reporting a promise resets its age.
+    /// reported at or before `time`. Reporting a promise resets its age. So does preempting it, and
+    /// proposers that never write could hide an abandoned promise forever. A key is therefore also
+    /// reported once it has been stalled for five times that age.
     ///
     /// One call reports a bounded number of keys, the oldest first. A large table is not scanned
     /// on every call, because the scans would slow down the transaction that has filled it.
@@ -258,21 +263,24 @@ package struct PaxosPromises: Sendable {
         nextScan = now + .milliseconds(100) * (count / Self.promisesPerScanPause)
         var abandoned: [(since: Instant, hash: KeyHash, slot: Int)] = []
         var transactions: Set<CommitRecord.ID> = []
-        for slot in slots.indices {
-            let since = slots[slot].lastReported
-            guard slots[slot].isOpen, since <= time else { continue }
+        let stallLimit = now - (now - time) * 5
+        for slot in slots.indices where slots[slot].isOpen {
+            let (since, isStalled) = (
+                slots[slot].lastReported, slots[slot].stalledSince < stallLimit
+            )
+            guard since <= time || isStalled else { continue }
             let promise = slots[slot]
-            if let transaction = promise.transaction {
+            if let transaction = promise.transaction, since <= time {
                 transactions.insert(transaction)
-                slots[slot].lastReported = now
-            } else {
+                (slots[slot].lastReported, slots[slot].stalledSince) = (now, now)
+            } else if promise.transaction == nil || !promise.preempted.isEmpty {
                 abandoned.append((since, promise.hash, slot))
             }
         }
         abandoned.sort { ($0.since, $0.hash) < ($1.since, $1.hash) }
         var keys: [Key] = []
         for (_, _, slot) in abandoned.prefix(Self.maxOverdueKeys) {
-            slots[slot].lastReported = now
+            (slots[slot].lastReported, slots[slot].stalledSince) = (now, now)
             keys.append(slots[slot].key)
         }
         return (keys.sorted(), transactions.sorted { $0.ballot < $1.ballot })
