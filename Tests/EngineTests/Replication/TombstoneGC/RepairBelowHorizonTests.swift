@@ -36,10 +36,8 @@ struct RepairBelowHorizonTests {
         #expect(cluster.call([["GET", "k"]]).reply.hasPrefix("-NOREPLICAS"))
     }
 
-    @Test("an abandoned promise ends, and its replica receives the value (C2)")
-    func promiseEnds() {
-        let cluster = divergedCluster()
-        let promised = cluster.nodes[0].node.withReplica { replica, context in
+    private func abandonPromise(on test: TestNode) {
+        let promised = test.node.withReplica { replica, context in
             let prepare = PaxosPrepareMessage(context.clock.nextBallot(at: context.now.wall))
             return key.bytes.withUnsafeBytes { bytes in
                 let hash = replica.store.hash(of: bytes, partition: Partition(of: key))
@@ -47,6 +45,26 @@ struct RepairBelowHorizonTests {
             }
         }
         #expect(promised != nil)
+    }
+
+    @Test("commands that keep failing on the key do not keep its promise open (C4)")
+    func promiseEndsUnderLoad() {
+        let cluster = divergedCluster()
+        let stopped = cluster.nodes[2].node.id
+        for test in cluster.nodes[..<2] { test.node.handle(.linkDown(stopped), at: test.now) }
+        abandonPromise(on: cluster.nodes[0])
+        var replies: [String] = []
+        cluster.run(for: .seconds(7)) {
+            replies.append(cluster.call([["APPEND", "k", "."]]).reply)
+        }
+        #expect(replies.contains { $0.hasPrefix("-NOREPLICAS") }, "\(Set(replies))")
+        #expect(cluster.value(of: "k", at: 0)?.hasPrefix("new.") == true)
+    }
+
+    @Test("an abandoned promise ends, and its replica receives the value (C2)")
+    func promiseEnds() {
+        let cluster = divergedCluster()
+        abandonPromise(on: cluster.nodes[0])
         cluster.run(for: .seconds(4))
         let hasEnded = cluster.nodes[0].node.replica.promises.isEmpty
         #expect(hasEnded)
