@@ -17,15 +17,16 @@ FUZZ_JOBS ?= 1
 # Installation prefix for `make install`.
 PREFIX ?= /usr/local
 
-# Package.swift then treats warnings as errors.
+# Package.swift then treats warnings as errors, and inlines the client's modules too.
 export WARNINGS_AS_ERRORS = 1
+export INLINE_GREPVINE_CLIENT = 1
 export SWIFT
 # Backtraces and profiles need only line tables. Pass DEBUG_INFO= to use a debugger.
 DEBUG_INFO ?= -Xswiftc -gline-tables-only
 # Compiling whole modules takes about 15 % less CPU time. INCREMENTAL=1 compiles file by file,
 # which is quicker after a small edit.
 WHOLE_MODULES = $(if $(INCREMENTAL),,-whole-module-optimization -num-threads 2 -disable-batch-mode)
-# All targets use one of two sets of flags, so that they share build products (docs/decisions/0129).
+# All targets use one of two sets of flags, so that they share build products.
 DEBUG_FLAGS = $(DEBUG_INFO) \
 	$(foreach flag,$(WHOLE_MODULES) -index-ignore-system-modules -use-ld=lld,-Xswiftc $(flag))
 # The thorough tests are linked with the optimised modules, which needs -enable-testing. The
@@ -73,13 +74,14 @@ dist: release ## build the release archive, the Debian package and their checksu
 	Scripts/dist.sh "$(RELEASED)" dist
 
 test: build ## test all modules and a real cluster in the debug build; ONLY=REGEX selects any tests
-	@Tests/Tools/test.sh $(DEBUG_PRODUCTS)/grepvinePackageTests.xctest '$(or $(ONLY),quick)'
+	@$(if $(ONLY),LONG_TESTS=1) Tests/Tools/test.sh $(DEBUG_PRODUCTS)/grepvinePackageTests.xctest \
+		$(if $(ONLY),'$(ONLY)')
 
-thorough-test: build release-all ## run the remaining tests against the optimised build; ONLY=REGEX
+thorough-test: build release-all ## run all tests, also the long ones, in the optimised build; ONLY=REGEX
 	@Tests/Tools/link-tests.sh $(DEBUG_PRODUCTS)/optimised-tests \
 		$(foreach product,grepvine grepvine-sim,"$(RELEASED)/$(product).product/Objects.LinkFileList")
-	@GREPVINE_BINARY="$(RELEASED)/grepvine" \
-		Tests/Tools/test.sh $(DEBUG_PRODUCTS)/optimised-tests '$(or $(ONLY),thorough)'
+	@GREPVINE_BINARY="$(RELEASED)/grepvine" LONG_TESTS=1 \
+		Tests/Tools/test.sh $(DEBUG_PRODUCTS)/optimised-tests $(if $(ONLY),'$(ONLY)')
 
 portable-test: build ## run the client's tests on poll and a pipe, compiled as strict POSIX
 	@Tests/Tools/portable-test.sh $(DEBUG_PRODUCTS)

@@ -18,19 +18,23 @@ let common: [SwiftSetting] =
 /// Targets that touch no C: the compiler also marks every unsafe construct.
 let safe: [SwiftSetting] = common + [.strictMemorySafety()]
 
-/// Lets the compiler inline small functions across modules and files (docs/decisions/0054). It does
-/// so for `package` functions only when testing is enabled.
-let inlining: SwiftSetting = {
+/// Lets the compiler inline small functions across modules and files. It does so for `package`
+/// functions only when testing is enabled. docs/design/build-and-tests.md has the measured gain of
+/// each unsafe flag.
+let inlining: [SwiftSetting] = {
     var flags = ["-enable-testing"]
     // Another version of the compiler may not have these.
     #if compiler(>=6.3) && compiler(<6.4)
         flags += ["-Xllvm", "-cmo-function-size-limit=50"]
         flags += ["-Xfrontend", "-enable-single-module-llvm-emission"]
     #endif
-    return .unsafeFlags(flags, .when(configuration: .release))
+    return [.unsafeFlags(flags, .when(configuration: .release))]
 }()
 
-/// Unoptimised vector code is so slow that the grep of the demo would pass its deadline.
+/// A dependent of `GrepvineClient` compiles no target with unsafe flags, unless it asks for them.
+let clientInlining = Context.environment["INLINE_GREPVINE_CLIENT"] == nil ? [] : inlining
+
+/// Makes regular expressions up to five times as fast in a debug build.
 /// Optimising the module as a whole is quicker than file by file. With `-num-threads`, the compiler
 /// still writes an object for each file, as SwiftPM expects.
 let alwaysOptimised = SwiftSetting.unsafeFlags(
@@ -42,21 +46,17 @@ let alwaysOptimised = SwiftSetting.unsafeFlags(
 
 func library(
     _ name: String, safe isSafe: Bool = false, _ dependencies: [Target.Dependency] = [],
-    with settings: SwiftSetting...
+    with settings: [SwiftSetting] = []
 ) -> Target {
     .target(
         name: "Grepvine\(name)", dependencies: dependencies, path: "Sources/\(name)",
         swiftSettings: (isSafe ? safe : common) + settings)
 }
 
-/// Tests are not optimised in any build: what takes their time is in the libraries, and compiling
-/// them would take three times as long.
-let unoptimised = common + [.unsafeFlags(["-Onone"])]
-
 func tests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
-        name: "\(name)Tests", dependencies: dependencies + ["ProcessTestSupport"],
-        path: "Tests/\(name)Tests", exclude: exclude, swiftSettings: unoptimised)
+        name: "\(name)Tests", dependencies: dependencies + ["TestSupport"],
+        path: "Tests/\(name)Tests", exclude: exclude, swiftSettings: common)
 }
 
 /// What all that belongs to a node stands on.
@@ -93,8 +93,8 @@ let package = Package(
     ],
     targets: [
         // Pure: values in, values out.
-        library("DistCore", safe: true, with: inlining),
-        library("JSON", ["GrepvineDistCore"], with: inlining),
+        library("DistCore", safe: true, with: clientInlining),
+        library("JSON", ["GrepvineDistCore"], with: clientInlining),
         library(
             "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CVectors"],
             with: inlining),
@@ -104,7 +104,7 @@ let package = Package(
         library(
             "Search", safe: true,
             ["GrepvineDistCore", "GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"],
-            with: alwaysOptimised),
+            with: [alwaysOptimised]),
         // Edges: memory and sockets.
         library(
             "Storage", ["GrepvineDistCore", "GrepvineCompression", "CPOSIX", "CLinux"],
@@ -112,9 +112,10 @@ let package = Package(
         library(
             "Transport",
             ["GrepvineDistCore", "GrepvineJSON", "CPOSIX", "CMsgpack", "CZlib", "COpenSSL"],
-            with: inlining),
+            with: clientInlining),
         // Whole.
-        library("Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: inlining),
+        library(
+            "Client", safe: true, ["GrepvineDistCore", "GrepvineTransport"], with: clientInlining),
         library(
             "Scan", ["GrepvineDistCore", "GrepvineDataTypes", "GrepvineSearch", "GrepvineStorage"]),
         library(
@@ -199,7 +200,7 @@ let package = Package(
         // Shared fixtures. Only a test target may use `@testable import` in every kind of build.
         .testTarget(
             name: "NodeTestSupport", dependencies: nodeModules + ["GrepvineScripting"],
-            path: "Tests/NodeTestSupport", swiftSettings: unoptimised),
+            path: "Tests/NodeTestSupport", swiftSettings: common),
         tests("Scan", nodeModules + ["NodeTestSupport", "CCompression", "CZlib"]),
         tests("Engine", nodeModules + ["NodeTestSupport"]),
         tests("Frontends", nodeModules + ["NodeTestSupport"]),
@@ -217,7 +218,7 @@ let package = Package(
         tests(
             "Cluster",
             ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),
-        .testTarget(name: "ProcessTestSupport", swiftSettings: unoptimised),
+        .testTarget(name: "TestSupport", swiftSettings: common),
         tests("Repository", []),
         tests(
             "CommandLine",

@@ -1,4 +1,5 @@
 import GrepvineClient
+import TestSupport
 import Testing
 
 @Suite("Batches", .timeLimit(.minutes(5)))
@@ -36,7 +37,7 @@ struct BatchTests {
             guard attempts.all.count == 1 else { return .reply(.written(FakeCluster.receipt)) }
             return .reply(.failure(Failure(.overloaded, "busy", isDefinite: isDefinite)))
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let result = try await client.set(["k": "v"])
             #expect(result.failures.isEmpty == isDefinite)
         }
@@ -47,7 +48,7 @@ struct BatchTests {
     func unresponsiveOwner() async throws {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.maxInFlight, configuration.timeout) = (16, .seconds(100))
         let keys = (0..<20).flatMap { [cluster.key(ownedBy: 0, $0), cluster.key(ownedBy: 1, $0)] }
         try await withClient(configuration) { client in
@@ -68,7 +69,7 @@ struct BatchTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxInFlight = 8
         let keys = (0..<10).map { Key("k\($0)") }
         try await withClient(configuration) { client in
@@ -81,13 +82,13 @@ struct BatchTests {
     }
 
     @Test(
-        "a batch that makes progress outlasts the default timeout, but not its own",
+        "a batch that makes progress outlasts the default timeout, but not its own", .long,
         arguments: [nil, Duration.seconds(1)])
     func progress(_ timeout: Duration?) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.maxInFlight, configuration.timeout) = (4, .seconds(8))
         let (node, keys) = (cluster.nodes[0], (0..<110).map { Key("k\($0)") })
         let replies = Task {

@@ -1,4 +1,5 @@
 import GrepvineClient
+import TestSupport
 import Testing
 
 @Suite("Cancellation", .timeLimit(.minutes(5)))
@@ -25,14 +26,14 @@ struct CancellationTests {
     ]
 
     @Test(
-        "a call that waits for its reply throws CancellationError", arguments: calls.keys.sorted())
+        "a call that waits for its reply throws CancellationError", .long,
+        arguments: calls.keys.sorted())
     func inFlight(_ name: String) async throws {
         let call = try #require(Self.calls[name])
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
-        configuration.timeout = .seconds(100)
+        let configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         try await withClient(configuration) { client in
             let task = Task { await throwsCancellation { try await call(client) } }
             await cluster.nodes[0].data(1)
@@ -45,7 +46,7 @@ struct CancellationTests {
     func beforeSending() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             await Task {
                 withUnsafeCurrentTask { $0?.cancel() }
                 for (name, call) in Self.calls {

@@ -1,10 +1,11 @@
 import GrepvineTesting
+import TestSupport
 import Testing
 
 @testable import GrepvineClient
 
 /// Collections that a node stores in chunks, read by the Swift client.
-@Suite("Reads of chunked collections", .timeLimit(.minutes(5)))
+@Suite("Reads of chunked collections", .long, .timeLimit(.minutes(5)))
 struct ChunkedCollectionTests {
     private static let elements = (0..<600).map { "element number \($0)" }
 

@@ -16,7 +16,10 @@ struct ClientAddressTests {
             ($0.node.clientHost, $0.node.clientPort, $0.node.clientRESPPort) = ("localhost", 1, 2)
         } body: { cluster in
             let (first, advertised) = (cluster.servers[0], Address(host: "localhost", port: 1))
-            let client = try cluster.makeClient { $0.routing = .proxy(first.address) }
+            let client = try cluster.makeClient {
+                $0.extendTimeouts()
+                $0.routing = .proxy(first.address)
+            }
             // The write needs both nodes, so the peers still use each other's own address.
             try await client.set("k", "v", consistency: .all)
             let members = try await client.topology().members.sorted { $0.name < $1.name }

@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @Suite("Client limits", .timeLimit(.minutes(5)))
@@ -9,7 +10,7 @@ struct ClientLimitTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxInFlight = 2
         try await withClient(configuration) { client in
             async let first = client.get("a")
@@ -30,7 +31,7 @@ struct ClientLimitTests {
     func parked() async throws {
         let node = try FakeNode(1)
         defer { node.stop() }
-        var configuration = ClientConfiguration(seeds: [node.address])
+        var configuration = ClientConfiguration.untimed(seeds: [node.address])
         configuration.maxInFlight = 1
         try await withClient(configuration) { client in
             let waiting = Task { await throwsCancellation { try await client.get("a") } }
@@ -46,7 +47,7 @@ struct ClientLimitTests {
     func tooLarge() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.maxFrame = 64 << 10
         try await withClient(configuration) { client in
             let value = [UInt8](repeating: 1, count: 64 << 10)
@@ -62,7 +63,7 @@ struct ClientLimitTests {
     func keyLength(_ count: Int) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let key = Key([UInt8](repeating: 1, count: count))
             let failure = await thrown { try await client.delete(key) }
             #expect(failure?.isDefinite == true)
@@ -70,7 +71,7 @@ struct ClientLimitTests {
         #expect(cluster.nodes[0].requests.all.isEmpty)
     }
 
-    @Test("the client disconnects from a node that stays silent, and reconnects later")
+    @Test("the client disconnects from a node that stays silent, and reconnects later", .long)
     func unresponsiveNode() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }

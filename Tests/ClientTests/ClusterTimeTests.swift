@@ -20,7 +20,7 @@ struct ClusterTimeTests {
                 if case .write = $0 { .write(.accepted) } else { .read(.absent()) }
             }
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             for owner in 0..<3 {
                 _ = try await client.get(cluster.key(ownedBy: owner), consistency: .quorum)
             }

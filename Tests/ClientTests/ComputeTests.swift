@@ -37,8 +37,8 @@ struct ComputeTests {
         (node.respPort, node.httpPort) = (nil, nil)
         node.node.limits.maxValueSize = 10_000
         try await withServer(node) { server in
-            var configuration = ClientConfiguration(seeds: [server.address])
-            (configuration.timeout, configuration.computeLeaseTTL) = (.seconds(60), .seconds(60))
+            var configuration = ClientConfiguration.untimed(seeds: [server.address])
+            configuration.computeLeaseTTL = .seconds(60)
             try await withClient(configuration) { second in
                 configuration.computeLeaseTTL = leaseTTL
                 try await withClient(configuration) { try await body($0, second) }
@@ -131,7 +131,7 @@ struct ComputeTests {
         var strict = ClientConfiguration(seeds: [FakeCluster.deadAddress()])
         strict.computesDuringOutage = false
         let cases: [(ClientConfiguration, Failure.Code)] = [
-            (strict, .unreachable), (ClientConfiguration(seeds: [node.address]), .unauthenticated),
+            (strict, .unreachable), (.untimed(seeds: [node.address]), .unauthenticated),
         ]
         for (configuration, code) in cases {
             try await withClient(configuration) { client in

@@ -1,7 +1,8 @@
 import GrepvineTesting
+import TestSupport
 import Testing
 
-@Suite("Clusters of embedded nodes", .timeLimit(.minutes(5)))
+@Suite("Clusters of embedded nodes", .long, .timeLimit(.minutes(5)))
 struct EmbeddedClusterTests {
     private static let keys = (0..<50).map { Key("key-\($0)") }
 

@@ -21,13 +21,13 @@ struct EmbeddedNodeTests {
         let text = try await withServer(Self.configuration) { server in
             #expect(server.isReady)
             address = server.address
-            return try await withClient(ClientConfiguration(seeds: [server.address])) { client in
+            return try await withClient(.untimed(seeds: [server.address])) { client in
                 try await client.set("k", "v")
                 return try await client.get("k")?.text
             }
         }
         #expect(text == "v")
-        let gone = ClientConfiguration(seeds: [try #require(address)])
+        let gone = ClientConfiguration.untimed(seeds: [try #require(address)])
         try await withClient(gone) { client in
             let failure = await thrown { try await client.get("k", timeout: .milliseconds(200)) }
             #expect(failure != nil)
@@ -67,7 +67,7 @@ struct EmbeddedNodeTests {
     @Test("a multi-key get works with more keys than maxInFlight")
     func severalKeys() async throws {
         try await withServer(Self.configuration) { server in
-            var configuration = ClientConfiguration(seeds: [server.address])
+            var configuration = ClientConfiguration.untimed(seeds: [server.address])
             configuration.maxInFlight = 16
             try await withClient(configuration) { client in
                 let keys = (0..<100).map { Key("key-\($0)") }
@@ -86,7 +86,7 @@ struct EmbeddedNodeTests {
     @Test("interpolations, strings and substrings name the same key in every call")
     func stringKeys() async throws {
         try await withServer(Self.configuration) { server in
-            try await withClient(ClientConfiguration(seeds: [server.address])) { client in
+            try await withClient(.untimed(seeds: [server.address])) { client in
                 let id = 7
                 let name = "user:\(id)"
                 let session = client.session()
@@ -111,7 +111,7 @@ struct EmbeddedNodeTests {
     @Test("update keeps the content type and the TTL")
     func updateKeepsType() async throws {
         try await withServer(Self.configuration) { server in
-            try await withClient(ClientConfiguration(seeds: [server.address])) { client in
+            try await withClient(.untimed(seeds: [server.address])) { client in
                 try await client.set("k", json: [1, 2], expiration: .after(.seconds(100)))
                 try await client.update("k") { _ in Array("[]".utf8) }
                 let entry = try #require(try await client.get("k"))
@@ -123,7 +123,7 @@ struct EmbeddedNodeTests {
     @Test("concurrent multi-key gets wait for capacity instead of failing")
     func concurrentBatches() async throws {
         try await withServer(Self.configuration) { server in
-            var configuration = ClientConfiguration(seeds: [server.address])
+            var configuration = ClientConfiguration.untimed(seeds: [server.address])
             (configuration.maxInFlight, configuration.timeout) = (8, .seconds(60))
             try await withClient(configuration) { client in
                 let keys = (0..<20).map { Key("key-\($0)") }

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineClient
+import TestSupport
 import Testing
 
 /// A call that traps ends the test process, so most results are not checked.
@@ -32,7 +33,7 @@ struct ExtremeArgumentTests {
         }
     }
 
-    @Test("no duration in a call ends the process", arguments: durations.indices)
+    @Test("no duration in a call ends the process", .long, arguments: durations.indices)
     func calls(_ index: Int) async throws {
         let time = Self.durations[index]
         try await withSingleNode { client in

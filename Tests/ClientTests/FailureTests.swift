@@ -5,12 +5,25 @@ import Testing
 
 @Suite("Client failure handling", .timeLimit(.minutes(5)))
 struct FailureTests {
+    /// Returns the failure of the first call that reaches the node. On a busy machine a call can
+    /// time out before it is sent.
+    private func failureOnceSent(
+        by client: Client, to node: FakeNode, _ call: () async throws -> Void
+    ) async throws -> Failure? {
+        while true {
+            let failure = await thrown(call)
+            // The node reads a connection's requests in order.
+            _ = try await client.topology()
+            if !node.data.isEmpty { return failure }
+        }
+    }
+
     @Test("a read timeout is a definite failure")
     func readTimeout() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
             let failure = await thrown { try await client.get("k", timeout: .seconds(1)) }
             #expect(failure?.code == .timedOut)
@@ -25,9 +38,11 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
-            let failure = await thrown { try await client.delete("k", timeout: .seconds(1)) }
+            let failure = try await failureOnceSent(by: client, to: cluster.nodes[0]) {
+                _ = try await client.delete("k", timeout: .seconds(1))
+            }
             #expect(failure?.code == .timedOut)
             #expect(failure?.isDefinite == false)
         }
@@ -37,7 +52,7 @@ struct FailureTests {
     func deadlineOnTheWire() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             try await client.set("k", "v", timeout: .seconds(20))
         }
         let deadline = cluster.nodes[0].data[0].header.deadline
@@ -49,9 +64,11 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             _ = try await client.topology()
-            _ = await thrown { try await client.get("slow", timeout: .seconds(1)) }
+            _ = try await failureOnceSent(by: client, to: cluster.nodes[0]) {
+                _ = try await client.get("slow", timeout: .seconds(1))
+            }
             async let quick = client.get("quick")
             let exchanges = await cluster.nodes[0].data(2)
             cluster.nodes[0].reply(exchanges[0], .entry(FakeCluster.entry("slow")))
@@ -67,7 +84,7 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let doomed = Task { await throwsCancellation { try await client.set("doomed", "v") } }
             let first = await cluster.nodes[0].data(1)
             async let other = client.get("other")
@@ -86,7 +103,7 @@ struct FailureTests {
     func cancelledBefore() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             try await client.set("k", "v")
             let task = Task {
                 withUnsafeCurrentTask { $0?.cancel() }
@@ -103,7 +120,7 @@ struct FailureTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             async let texts = withThrowingTaskGroup(of: Bool.self) { group in
                 for index in 0..<20 {
                     group.addTask { try await client.get(Key("\(index)"))?.text == "\(index)" }
@@ -124,7 +141,7 @@ struct FailureTests {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
         cluster.holdData()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             async let failed = thrown { try await client.set(cluster.key(ownedBy: 0), "v") }
             await cluster.nodes[0].data(1)
             cluster.nodes[0].closeConnections()
@@ -141,7 +158,7 @@ struct FailureTests {
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1, replicas: 2)
         cluster.nodes[0].onRequest { $0.isTopology ? .reply(.topology(topology)) : .close }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let text = try await client.get(cluster.key(ownedBy: 0))?.text
             #expect(text == "n2")
         }
@@ -151,7 +168,7 @@ struct FailureTests {
     func reconnects() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             try await client.set("k", "v")
             cluster.nodes[0].closeConnections()
             await cluster.nodes[0].closed.count(1)
@@ -171,7 +188,7 @@ struct FailureTests {
         cluster.nodes[0].onRequest {
             .reply($0.isTopology ? .topology(topology) : .failure(nodeFailure))
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure == nodeFailure)
         }
@@ -183,7 +200,7 @@ struct FailureTests {
         defer { cluster.stop() }
         let topology = cluster.topology(epoch: 1)
         cluster.nodes[0].onRequest { .reply($0.isTopology ? .topology(topology) : .members([])) }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let read = await thrown { try await client.get("k") }
             #expect(read?.code == .badResponse)
             let write = await thrown { try await client.set("k", "v") }

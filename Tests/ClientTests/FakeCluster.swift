@@ -86,6 +86,27 @@ struct FakeCluster {
     static func deadAddress() -> Address { Address(host: FakeNode.unusedHost(), port: 1) }
 }
 
+extension ClientConfiguration {
+    /// Returns a configuration in which a slow machine causes no timeout, hedge or failover.
+    static func untimed(seeds: [Address], cluster: String? = nil) -> Self {
+        var configuration = Self(seeds: seeds, cluster: cluster)
+        configuration.extendTimeouts()
+        return configuration
+    }
+
+    static func untimed(proxy: Address) -> Self {
+        var configuration = Self(proxy: proxy)
+        configuration.extendTimeouts()
+        return configuration
+    }
+
+    /// A call times out first, so that it fails if it wrongly waits for a connection or an owner.
+    mutating func extendTimeouts() {
+        (timeout, grepTimeout) = (.seconds(120), .seconds(120))
+        (connectTimeout, ownerTimeout, hedgesReads) = (.seconds(240), .seconds(240), false)
+    }
+}
+
 extension FakeNode.ReceivedRequest {
     var isTopology: Bool { request == .topology }
 }

@@ -45,7 +45,7 @@ extension FanOutTests {
             node.onRequest(FakeCluster.script(node, topology))
             node.onOwnerFrame(Self.owner(10, "purple"))
         }
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[1]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[1]])) { client in
             for seed in cluster.seeds[1...] { _ = try await client.settings(of: seed) }
             let entry = try await client.get(Self.key, consistency: .quorum)
             #expect(entry?.text == "n2")
@@ -125,7 +125,7 @@ extension FanOutTests {
     func proxy() async throws {
         let cluster = try FakeCluster(3, replicas: 3)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(proxy: cluster.seeds[1])) { client in
+        try await withClient(.untimed(proxy: cluster.seeds[1])) { client in
             for _ in 0..<5 {
                 _ = try await client.get(Self.key, consistency: .quorum)
                 try await client.set(Self.key, [1], consistency: .quorum)

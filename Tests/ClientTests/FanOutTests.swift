@@ -30,7 +30,7 @@ struct FanOutTests {
     /// and the owner timeout is long by default, so that machine load does not affect the result.
     func withOwners(
         greeting: FakeNode.HandshakeBehaviour = .welcome(), hedges: Bool = false,
-        ownerTimeout: Duration = .seconds(50), maxInFlight: Int = 1024,
+        ownerTimeout: Duration = .seconds(240), maxInFlight: Int = 1024,
         _ body: (Client, FakeCluster) async throws -> Void
     ) async throws {
         let cluster = try FakeCluster(3, replicas: 3)
@@ -39,9 +39,8 @@ struct FanOutTests {
             node.onHello(greeting)
             node.onOwnerFrame(Self.owner(10, "purple"))
         }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         (configuration.hedgesReads, configuration.ownerTimeout) = (hedges, ownerTimeout)
-        configuration.timeout = .seconds(30)
         configuration.maxInFlight = maxInFlight
         try await withClient(configuration) { client in
             // Connect to the owners, which allows the client to coordinate.

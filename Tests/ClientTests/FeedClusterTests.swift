@@ -1,9 +1,10 @@
 import GrepvineClient
 import GrepvineServer
 import GrepvineTesting
+import TestSupport
 import Testing
 
-@Suite("Change feed of a cluster", .timeLimit(.minutes(5)))
+@Suite("Change feed of a cluster", .long, .timeLimit(.minutes(5)))
 struct FeedClusterTests {
     private struct User: Codable, Equatable {
         var name: String

@@ -1,4 +1,5 @@
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineClient
@@ -55,7 +56,7 @@ struct FeedTests {
         defer { cluster.stop() }
         let gap = ChangeEvent.gap(GrepvineGap(reason: .trimmed, partitions: 3))
         serve(cluster, [batch([], "c0"), batch([.of("a", 1), gap, .of("b", 2, .delete)], "c1")])
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks = hooks.all
         try await withClient(configuration) { client in
             let text = try await read(client.changes(prefix: "p"), through: "c1")
@@ -66,7 +67,7 @@ struct FeedTests {
         await hooks.updates.first { $0.contains { $0.series.contains("feed_gaps_total") } }
     }
 
-    @Test("a feed moves to a node that is not a seed, without repeats", arguments: 0..<3)
+    @Test("a feed moves to a node that is not a seed, without repeats", .long, arguments: 0..<3)
     func resumes(fault: Int) async throws {
         let (cluster, hooks) = (try FakeCluster(2), RecordingHooks())
         defer { cluster.stop() }
@@ -79,7 +80,7 @@ struct FeedTests {
                 batch([.of("a", 2)], "c1"), faults[fault],
                 batch([.of("a", 1), .of("a", 2), .of("b", 1)], "c2"),
             ])
-        var configuration = ClientConfiguration(seeds: [cluster.seeds[0]])
+        var configuration = ClientConfiguration.untimed(seeds: [cluster.seeds[0]])
         configuration.hooks = hooks.all
         if fault == 1 { configuration.timeout = .seconds(2) }
         try await withClient(configuration) { client in
@@ -103,7 +104,7 @@ struct FeedTests {
                     [.of("b", 2), .of("c", 1), .of("d", 3), .endOfExisting, .of("e", 4)], "late"),
                 batch([.of("a", 2, .delete), .of("b", 2), .of("d", 3), .of("e", 4)], "c1"),
             ])
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let text = try await read(client.changes(from: .existing), through: "c1")
             #expect(text == "set:a1 set:c1 set:b2 set:d3 end anchor delete:a2 set:e4 c1")
         }
@@ -117,7 +118,7 @@ struct FeedTests {
         let cluster = try FakeCluster(2)
         defer { cluster.stop() }
         let requests = serve(cluster, [batch([], "c0"), .reply(.failure(Failure(code, "no")))])
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var iterator = client.changes().makeAsyncIterator()
             _ = try await iterator.next()
             #expect(await thrown { try await iterator.next() }?.code == code)
@@ -131,7 +132,7 @@ struct FeedTests {
     func unreachable() async throws {
         let cluster = try FakeCluster(1)
         serve(cluster, [batch([], "c0")])
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var iterator = client.changes(retryFor: .milliseconds(50)).makeAsyncIterator()
             _ = try await iterator.next()
             cluster.stop()
@@ -149,7 +150,7 @@ struct FeedTests {
         defer { cluster.stop() }
         let node = cluster.nodes[0]
         serve(cluster, Array(repeating: batch([], "c0"), count: batches))
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let loop = Task { try await client.changes().collected() }
             let held = await node.data(batches + 1)[batches]
             loop.cancel()
@@ -169,7 +170,7 @@ struct FeedTests {
                 batch([.of("a", 1)], "c1"), batch([.of("b", 1), .of("c", 1)], "c3"),
                 batch([.of("b", 1)], "c2"),
             ])
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let reader = FeedReader(client, ChangeQuery(), retryFor: .seconds(60))
             _ = try await reader.next(maxUpdates: 2)
             let last = try await reader.next(maxUpdates: 1)

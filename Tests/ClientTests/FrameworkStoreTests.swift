@@ -11,7 +11,7 @@ struct FrameworkStoreTests {
         configuration.listenHost = FakeNode.unusedHost()
         (configuration.port, configuration.respPort, configuration.httpPort) = (0, nil, nil)
         try await withServer(configuration) { server in
-            try await withClient(ClientConfiguration(seeds: [server.address]), body)
+            try await withClient(.untimed(seeds: [server.address]), body)
         }
     }
 

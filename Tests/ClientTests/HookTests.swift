@@ -14,8 +14,7 @@ struct HookTests {
         _ body: (Client) async throws -> Void
     ) async throws {
         defer { cluster.stop() }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
-        configuration.timeout = .seconds(30)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks = hooks.all
         configure(&configuration)
         try await withClient(configuration) { client in
@@ -112,8 +111,7 @@ struct HookTests {
         let (cluster, hooks) = (try FakeCluster(1), RecordingHooks())
         defer { cluster.stop() }
         let (release, entered) = (try Wakeup(), Journal<Void>())
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
-        configuration.timeout = .seconds(30)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.hooks.logger = GrepvineClosureLogger { event in
             entered.add(())
             if event.name == "connected", let poller = try? Poller(capacity: 1) {

@@ -1,8 +1,9 @@
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
-@Suite("Misbehaving nodes", .timeLimit(.minutes(5)))
+@Suite("Misbehaving nodes", .long, .timeLimit(.minutes(5)))
 struct HostileNodeTests {
     @Test("a node's wrong-cluster rejection names both clusters")
     func rejectedByNode() async throws {
@@ -14,7 +15,7 @@ struct HostileNodeTests {
                     ours: "red", oursID: nil, theirs: "blue", theirsID: nil
                 )
                 .failure))
-        let configuration = ClientConfiguration(seeds: [node.address], cluster: "blue")
+        let configuration = ClientConfiguration.untimed(seeds: [node.address], cluster: "blue")
         try await withClient(configuration) { client in
             let failure = await thrown { try await client.get("k") }
             #expect(failure?.code == .wrongCluster)
@@ -30,7 +31,7 @@ struct HostileNodeTests {
     func rejectedByClient() async throws {
         let node = try FakeNode(1, cluster: "red")
         defer { node.stop() }
-        let configuration = ClientConfiguration(seeds: [node.address], cluster: "blue")
+        let configuration = ClientConfiguration.untimed(seeds: [node.address], cluster: "blue")
         try await withClient(configuration) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .wrongCluster)
@@ -49,7 +50,7 @@ struct HostileNodeTests {
             cluster.stop()
         }
         let seeds = [foreignNode.address, cluster.seeds[0]]
-        try await withClient(ClientConfiguration(seeds: seeds, cluster: "vines")) { client in
+        try await withClient(.untimed(seeds: seeds, cluster: "vines")) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")
         }
@@ -81,7 +82,7 @@ struct HostileNodeTests {
         let node = try FakeNode(1)
         defer { node.stop() }
         node.onHello(.raw(bytes))
-        try await withClient(ClientConfiguration(seeds: [node.address])) { client in
+        try await withClient(.untimed(seeds: [node.address])) { client in
             let failure = await thrown { try await client.get("k") }
             #expect(failure?.code == .unreachable)
             #expect(failure?.isDefinite == true)
@@ -99,7 +100,7 @@ struct HostileNodeTests {
             $0.isTopology
                 ? .reply(.topology(topology)) : .raw([UInt8](repeating: 0xee, count: 100))
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .disconnected)
             #expect(failure?.isDefinite == false)
@@ -118,6 +119,7 @@ struct HostileNodeTests {
         }
         mute.onHello(.noReply)
         var configuration = ClientConfiguration(seeds: [mute.address, cluster.seeds[0]])
+        configuration.timeout = .seconds(120)
         configuration.connectTimeout = .seconds(1)
         try await withClient(configuration) { client in
             let text = try await client.get("k")?.text
@@ -128,7 +130,7 @@ struct HostileNodeTests {
     @Test("if no seed is reachable, the failure lists every seed and the reason")
     func allSeedsUnreachable() async throws {
         let seeds = [FakeCluster.deadAddress(), FakeCluster.deadAddress()]
-        try await withClient(ClientConfiguration(seeds: seeds)) { client in
+        try await withClient(.untimed(seeds: seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .unreachable)
             #expect(failure?.isDefinite == true)
@@ -149,7 +151,7 @@ struct HostileNodeTests {
             default: .reply(.failure(Failure(.notOwner, "not me", epoch: .max)))
             }
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let failure = await thrown { try await client.set("k", "v") }
             #expect(failure?.code == .unavailable)
         }

@@ -1,11 +1,12 @@
 import GrepvineTesting
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineClient
 @testable import GrepvineServer
 
-@Suite("In-process client", .timeLimit(.minutes(5)))
+@Suite("In-process client", .long, .timeLimit(.minutes(5)))
 struct InProcessClientTests {
     /// The bytes that a node has received from its in-process clients.
     private func pipedBytes(_ server: Server) async throws -> Int {

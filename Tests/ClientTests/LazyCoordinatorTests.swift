@@ -1,11 +1,12 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineClient
 
 /// Compares the client's lazy coordinators with coordinators that see every event themselves.
-@Suite("Lazy coordinators")
+@Suite("Lazy coordinators", .long)
 struct LazyCoordinatorTests {
     private static let key = Key("key")
     private static let old = Version(clock: HybridTimestamp(rawValue: 10), origin: 2)

@@ -1,6 +1,7 @@
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @Suite("Leases", .timeLimit(.minutes(5)))
@@ -27,7 +28,7 @@ struct LeaseTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.onData { react(Self.step($0)) }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
         configuration.timeout = .seconds(600)
         try await withClient(configuration) { try await body($0, cluster.nodes[0]) }
     }
@@ -39,7 +40,7 @@ struct LeaseTests {
         return false
     }
 
-    @Test("a holder whose renewals get no reply is cancelled before its lease ends")
+    @Test("a holder whose renewals get no reply is cancelled before its lease ends", .long)
     func unansweredRenewals() async throws {
         let react: @Sendable (Step) -> FakeNode.Reaction = {
             $0 == .renew ? .hold : .reply(Self.granted)
@@ -130,7 +131,9 @@ struct LeaseTests {
         }
     }
 
-    @Test("a lease is renewed after cancellation until its body returns, and the result is kept")
+    @Test(
+        "a lease is renewed after cancellation until its body returns, and the result is kept",
+        .long)
     func cancelledHolder() async throws {
         let react: @Sendable (Step) -> FakeNode.Reaction = { _ in .reply(Self.granted) }
         try await withNode(react) { client, node in
@@ -167,7 +170,7 @@ struct LeaseTests {
             .reply($0 == .release ? unknown : Self.granted)
         }
         try await withNode(react) { client, node in
-            try await client.withLease("job") { _ in }
+            try await client.withLease("job", ttl: .seconds(600)) { _ in }
             #expect(node.data.map(Self.step) == [.acquire, .release, .release])
         }
     }

@@ -27,7 +27,7 @@ struct LifecycleTests {
     func run() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let client = Client(ClientConfiguration(seeds: cluster.seeds))
+        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         let running = Task { await thrown { try await client.run() } }
         try await client.set("k", "v")
@@ -43,7 +43,7 @@ struct LifecycleTests {
     func secondRun() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let client = Client(ClientConfiguration(seeds: cluster.seeds))
+        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         // Either task may be the one that runs second.
         let runs = (0..<2).map { _ in Task { await thrown { try await client.run() } } }
@@ -63,7 +63,7 @@ struct LifecycleTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        let client = Client(ClientConfiguration(seeds: cluster.seeds))
+        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
         try client.start()
         async let read = thrown { try await client.get("k") }
         async let write = thrown { try await client.set("k", "v") }
@@ -80,7 +80,7 @@ struct LifecycleTests {
     func released() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        var client: Client? = Client(ClientConfiguration(seeds: cluster.seeds))
+        var client: Client? = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
         try client?.start()
         try await client?.set("k", "v")
         client = nil
@@ -93,7 +93,7 @@ struct LifecycleTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         await #expect(throws: Planned.self) {
-            try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+            try await withClient(.untimed(seeds: cluster.seeds)) { client in
                 try await client.set("k", "v")
                 throw Planned()
             }
@@ -122,7 +122,7 @@ struct LifecycleTests {
     func callBeforeRun(_: Int) async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        let client = Client(ClientConfiguration(seeds: cluster.seeds))
+        let client = Client(ClientConfiguration.untimed(seeds: cluster.seeds))
         let running = Task { try await client.run() }
         defer { running.cancel() }
         #expect(try await client.get("k", timeout: .seconds(600))?.text == "n1")

@@ -90,7 +90,7 @@ struct NamespaceTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         servePages(cluster, reason: nil)
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             for try await key in client.keys() where key == "b" { break }
             #expect(cluster.nodes[0].data.count == 1)
             #expect(try await client.keys().collected() == ["a", "b", "c"])
@@ -107,7 +107,7 @@ struct NamespaceTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         servePages(cluster, reason: reason)
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var keys: [Key] = []
             let failure = await thrown { for try await key in client.keys() { keys.append(key) } }
             #expect(keys == ["a", "b"] && failure?.code == code)

@@ -2,6 +2,7 @@ import GrepvineClient
 import GrepvineServer
 import GrepvineTesting
 import GrepvineTransport
+import TestSupport
 import Testing
 
 /// Returns once the condition holds. The suite's time limit is the deadline.
@@ -42,9 +43,8 @@ struct NearCacheTests {
     private static func configuration(
         _ seeds: [Address], maxStaleness: Duration = .seconds(600), prefixes: [String] = []
     ) -> ClientConfiguration {
-        var configuration = ClientConfiguration(seeds: seeds)
+        var configuration = ClientConfiguration.untimed(seeds: seeds)
         configuration.nearCache = .init(maxStaleness: maxStaleness, keyPrefixes: prefixes)
-        configuration.timeout = .seconds(60)
         return configuration
     }
 
@@ -82,7 +82,7 @@ struct NearCacheTests {
             var configuration = Self.configuration([address])
             if usesProxy { configuration.routing = .proxy(address) }
             try await withClient(configuration) { reader in
-                try await withClient(ClientConfiguration(seeds: [address])) { writer in
+                try await withClient(.untimed(seeds: [address])) { writer in
                     #expect(writer.nearCacheStatistics == nil)
                     #expect(try await reader.hit("k") == nil)
                     try await writer.set("k", "one")
@@ -145,10 +145,14 @@ struct NearCacheTests {
     @Test("an embedded node's client never hits a version older than one it has read in process")
     func embedded() async throws {
         try await withTestCluster(nodes: 1) { cluster in
-            let client = try cluster.servers[0].makeClient { $0.nearCache = .init() }
+            let client = try cluster.servers[0].makeClient {
+                $0.extendTimeouts()
+                $0.nearCache = .init()
+            }
+            let writer = try cluster.makeClient { $0.extendTimeouts() }
             for number in 0..<20 {
                 try await client.hit("k")
-                try await cluster.client.set("k", "\(number)")
+                try await writer.set("k", "\(number)")
                 let texts = [
                     try await client.get("k", consistency: .quorum)?.text,
                     try await client.get("k")?.text,
@@ -158,7 +162,7 @@ struct NearCacheTests {
         }
     }
 
-    @Test("keys are cached and invalidated again after one of three nodes is killed")
+    @Test("keys are cached and invalidated again after one of three nodes is killed", .long)
     func killedNode() async throws {
         try await withTestCluster { cluster in
             let reader = try cluster.makeClient { $0.nearCache = .init() }

@@ -14,9 +14,9 @@ struct ObservedOperationTests {
         node.listenHost = FakeNode.unusedHost()
         (node.port, node.respPort, node.httpPort) = (0, nil, nil)
         try await withServer(node) { server in
-            var configuration = ClientConfiguration(seeds: [server.address])
+            var configuration = ClientConfiguration.untimed(seeds: [server.address])
             (configuration.hooks, configuration.nearCache) = (hooks.all, nearCache)
-            configuration.timeout = .seconds(30)
+            configuration.computesDuringOutage = false
             try await withClient(configuration, body)
         }
     }

@@ -1,10 +1,11 @@
 import GrepvineClient
 import GrepvineTesting
 import GrepvineTransport
+import TestSupport
 import Testing
 
 /// Tests client-side coordination against three real in-process nodes on ephemeral ports.
-@Suite("Fan-out to real nodes", .timeLimit(.minutes(5)))
+@Suite("Fan-out to real nodes", .long, .timeLimit(.minutes(5)))
 struct OwnerClusterTests {
     /// Runs `body` with a client that is connected to all three nodes.
     private func withCluster(

@@ -9,7 +9,7 @@ struct RoutingTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let seeds = [FakeCluster.deadAddress(), cluster.nodes[0].address]
-        try await withClient(ClientConfiguration(seeds: seeds)) { client in
+        try await withClient(.untimed(seeds: seeds)) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")
         }
@@ -20,7 +20,7 @@ struct RoutingTests {
         let cluster = try FakeCluster(1, host: "127.0.0.1")
         defer { cluster.stop() }
         let seed = Address(host: "localhost", port: cluster.nodes[0].address.port)
-        try await withClient(ClientConfiguration(seeds: [seed])) { client in
+        try await withClient(.untimed(seeds: [seed])) { client in
             let text = try await client.get("k")?.text
             #expect(text == "n1")
         }
@@ -40,7 +40,7 @@ struct RoutingTests {
                 cluster: "vines", clusterID: NodeID(high: 9, low: 9), epoch: 1, replicas: 1,
                 members: members, ownerTable: Array(repeating: 0, count: Partition.count)))
         cluster.nodes[0].onRequest(FakeCluster.script(cluster.nodes[0], topology))
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[0]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
             _ = try await client.get("k")
             let failure = await thrown { try await client.members(of: stale) }
             #expect(failure?.message.contains("another member, n1") == true)
@@ -51,7 +51,7 @@ struct RoutingTests {
     func owners() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[2]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[2]])) { client in
             for index in 0..<60 {
                 let owner = index % 3
                 let key = cluster.key(ownedBy: owner, index)
@@ -67,7 +67,7 @@ struct RoutingTests {
     func singleFlight() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             await withTaskGroup { group in
                 for index in 0..<50 {
                     group.addTask { await thrown { try await client.get(Key("k\(index)")) } }
@@ -82,7 +82,7 @@ struct RoutingTests {
     func proxy() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(proxy: cluster.seeds[1])) { client in
+        try await withClient(.untimed(proxy: cluster.seeds[1])) { client in
             for owner in 0..<3 {
                 let text = try await client.get(cluster.key(ownedBy: owner))?.text
                 #expect(text == "n2")
@@ -103,7 +103,7 @@ struct RoutingTests {
             default: .reply(.failure(Failure(.notOwner, "moved", epoch: 2)))
             }
         }
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[0]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
             let text = try await client.get(key)?.text
             #expect(text == "n2")
             try await client.set(key, "v")
@@ -118,7 +118,7 @@ struct RoutingTests {
         defer { cluster.stop() }
         cluster.nodes[0].stop()
         await cluster.nodes[0].waitUntilStopped()
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[2]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[2]])) { client in
             let text = try await client.get(cluster.key(ownedBy: 0))?.text
             #expect(text == "n2")
         }
@@ -130,7 +130,7 @@ struct RoutingTests {
         defer { cluster.stop() }
         cluster.nodes[0].stop()
         await cluster.nodes[0].waitUntilStopped()
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[2]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[2]])) { client in
             try await client.set(cluster.key(ownedBy: 0), "v")
         }
         #expect(cluster.nodes[1].dataRequests.count == 1)
@@ -141,7 +141,7 @@ struct RoutingTests {
         let cluster = try FakeCluster(2, replicas: 2)
         defer { cluster.stop() }
         cluster.nodes[0].onRequest { _ in .reply(.failure(Failure(.notReady, "starting"))) }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let key = cluster.key(ownedBy: 0)
             let text = try await client.get(key)?.text
             #expect(text == "n2")
@@ -153,7 +153,7 @@ struct RoutingTests {
     func settings() async throws {
         let cluster = try FakeCluster(3)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: [cluster.seeds[0]])) { client in
+        try await withClient(.untimed(seeds: [cluster.seeds[0]])) { client in
             for node in cluster.nodes {
                 let settings = try await client.settings(of: node.address)
                 #expect(settings.map(\.value) == [node.name])

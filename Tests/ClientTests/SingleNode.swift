@@ -12,8 +12,7 @@ func withSingleNode(
     )
     node.node.limits.maxValueSize = maxValueSize
     try await withServer(node) { server in
-        var configuration = ClientConfiguration(seeds: [server.address])
-        configuration.timeout = .seconds(60)
+        var configuration = ClientConfiguration.untimed(seeds: [server.address])
         configuration.maxInFlight = maxInFlight
         try await withClient(configuration, body)
     }

@@ -1,10 +1,10 @@
 import Foundation
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 /// Tests the API that applications see, by compiling code outside the package, where only public
 /// declarations are visible.
-@Suite("Public API", .timeLimit(.minutes(5)))
+@Suite("Public API", .long, .timeLimit(.minutes(5)))
 struct SurfaceTests {
     /// Type names from Vapor, Hummingbird and their dependencies, plus a few common ones.
     private static let names = """

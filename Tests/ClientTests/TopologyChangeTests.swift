@@ -57,7 +57,7 @@ struct TopologyChangeTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         let node = cluster.nodes[0]
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             try await client.delete(key)
             node.isForming.store(true, ordering: .relaxed)
             node.closeConnections()
@@ -142,7 +142,7 @@ struct TopologyChangeTests {
         defer { cluster.stop() }
         var members = cluster.nodes.map(\.member)
         members[0].state = .leaving
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             for seed in cluster.seeds { _ = try await client.settings(of: seed) }
             try await announce(try topology(2, members), by: cluster.nodes[0], to: client)
             for _ in 0..<20 {
@@ -160,7 +160,7 @@ struct TopologyChangeTests {
         let last = try topology(9, [successor.member])
         seed.onRequest(FakeCluster.script(seed, try topology(1, [seed.member])))
         successor.onRequest(FakeCluster.script(successor, last))
-        try await withClient(ClientConfiguration(seeds: [seed.address])) { client in
+        try await withClient(.untimed(seeds: [seed.address])) { client in
             let first = try await client.get(key)
             #expect(first?.text == "n1")
             seed.announce(last)
@@ -186,7 +186,7 @@ struct TopologyChangeTests {
                 .hits(GrepBatch(stream: 5, hits: [hit], summary: number == 4 ? GrepSummary() : nil))
             )
         }
-        try await withClient(ClientConfiguration(seeds: [seed.address])) { client in
+        try await withClient(.untimed(seeds: [seed.address])) { client in
             var events = client.grep(GrepQuery("x")).makeAsyncIterator()
             _ = try await events.next()
             await batches.count(2)

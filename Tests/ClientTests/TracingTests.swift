@@ -16,9 +16,7 @@ struct TracingTests {
             node.onHello(.welcome())
             node.onOwnerFrame(FanOutTests.owner(10, "purple"))
         }
-        var configuration = ClientConfiguration(seeds: cluster.seeds, cluster: "vines")
-        (configuration.hedgesReads, configuration.ownerTimeout) = (false, .seconds(50))
-        configuration.timeout = .seconds(30)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds, cluster: "vines")
         configuration.hooks.tracer = hooks
         try await withClient(configuration) { client in
             try await RecordingHooks.$traceFlags.withValue(nil) {

@@ -1,5 +1,6 @@
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @Suite("Keys and values", .timeLimit(.minutes(5)))
@@ -11,7 +12,7 @@ struct ValueTests {
     ) async throws -> Request? {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(proxy: cluster.seeds[0])
         configuration.readConsistency = read
         configuration.writeConsistency = write
         try await withClient(configuration, call)
@@ -71,7 +72,7 @@ struct ValueTests {
             default: .reply(.topology(topology))
             }
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let none = try await client.ttl("none")
             #expect(none == .absent)
             let stays = try await client.ttl("stays")
@@ -107,7 +108,7 @@ struct ValueTests {
             default: .reply(.topology(topology))
             }
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let found = try await client.get("k", as: Plant.self)
             #expect(found == plant)
             let none = try await client.get("none", as: Plant.self)
@@ -131,13 +132,13 @@ struct ValueTests {
             guard case .atomic = $0.request else { return .reply(.entry(nil)) }
             return .reply(.atomic(.array([.error("ERR too large")]), FakeCluster.version))
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(proxy: cluster.seeds[0])) { client in
             let failure = await thrown { try await client.update("k") { _ in [1] } }
             #expect(failure?.code == .badRequest)
         }
     }
 
-    @Test("update waits between attempts that lose to a concurrent write")
+    @Test("update waits between attempts that lose to a concurrent write", .long)
     func updateBacksOff() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
@@ -145,7 +146,7 @@ struct ValueTests {
             guard case .atomic = $0.request else { return .reply(.entry(nil)) }
             return .reply(.atomic(.null, FakeCluster.version))
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(proxy: cluster.seeds[0])) { client in
             let start = SystemClock.instant()
             let failure = await thrown {
                 try await client.update("k", maxAttempts: 16) { _ in [1] }

@@ -21,9 +21,8 @@ struct ZoneRoutingTests {
             node.onHello(.welcome(keepsAllInMemory: true))
             node.onOwnerFrame(FanOutTests.owner(10, node.name))
         }
-        var configuration = ClientConfiguration(seeds: cluster.seeds)
-        (configuration.zone, configuration.hedgesReads) = (zone, false)
-        (configuration.timeout, configuration.ownerTimeout) = (.seconds(30), .seconds(50))
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        configuration.zone = zone
         try await withClient(configuration) { client in
             for node in cluster.nodes { _ = try await client.settings(of: node.address) }
             try await body(client, cluster)

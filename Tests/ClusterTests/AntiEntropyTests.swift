@@ -16,9 +16,7 @@ extension ClusterTests {
                 }
                 cluster.pause(2)
                 defer { cluster.resume(2) }
-                try await eventually("both peers declare n3 dead", within: .seconds(20)) {
-                    [0, 1].allSatisfy { cluster.log($0).contains("member-died") }
-                }
+                try await cluster.waitUntilDeclaredDead(2)
                 // Write more than one node's hint limit, so that anti-entropy must deliver the
                 // rest.
                 let value = String(repeating: "long ", count: 200_000)
@@ -35,7 +33,7 @@ extension ClusterTests {
                 let late = try cluster.redis(2)
                 try #require(try late.call("CONSISTENCY", "ONE") == .ok)
                 // n3 owns every key, so it serves a read at ONE from its own replica.
-                try await eventually("n3 has caught up", within: .seconds(90)) {
+                try await eventually("n3 has caught up") {
                     try late.call("GET", "same:7") == .null
                         && (0..<100).allSatisfy { key in
                             try late.call("STRLEN", "missed:\(key)").integer == 1_000_000
@@ -48,7 +46,7 @@ extension ClusterTests {
         /// Checks that the replicas agree and that anti-entropy transferred only the missed
         /// records.
         private static func check(_ cluster: ProcessCluster) async throws {
-            try await eventually("all nodes see one another again", within: .seconds(20)) {
+            try await eventually("all nodes see one another again") {
                 try cluster.http(2, "/readyz").status == 200
                     && [0, 1].allSatisfy { cluster.log($0).contains("member-recovered") }
             }

@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Atomic commands in a cluster")
+    @Suite("Atomic commands in a cluster", .long)
     struct AtomicCommands {
         @Test("each INCR applies once through any node, also after a node is killed (C1, C5)")
         func counters() async throws {
@@ -46,7 +47,7 @@ extension ClusterTests {
         func unreadPipeline(nodes: Int) async throws {
             try await ProcessCluster.run(nodes) { cluster in
                 let socket = try TCPSocket(
-                    port: cluster.plans[0].respPort, timeout: .seconds(20), receiveBuffer: 64 << 10)
+                    port: cluster.plans[0].respPort, receiveBuffer: 64 << 10)
                 let value = String(repeating: "v", count: 10_000)
                 var commands: [UInt8] = []
                 for number in 0..<2000 {
@@ -71,7 +72,7 @@ extension ClusterTests {
         @Test("blocking commands do not block inside MULTI, whichever nodes own their keys")
         func transactionsDoNotWait() async throws {
             try await ProcessCluster.run { cluster in
-                let redis = try cluster.redis(0, timeout: .seconds(3))
+                let redis = try cluster.redis(0)
                 for blocking in [
                     ["BLPOP", "q", "0"], ["BRPOPLPUSH", "a", "b", "0"],
                     ["XREAD", "BLOCK", "0", "STREAMS", "s", "$"],
@@ -88,14 +89,14 @@ extension ClusterTests {
         @Test("concurrent RPOPLPUSH commands neither lose nor duplicate elements (C1)")
         func concurrentMoves() async throws {
             try await ProcessCluster.run { cluster in
-                let clients = try (0..<3).map { try cluster.redis($0, timeout: .seconds(20)) }
+                let clients = try (0..<3).map { try cluster.redis($0) }
                 let all = (0..<30).map { "\($0)" }
                 for element in all { _ = try clients[0].call("RPUSH", "queue:0", element) }
                 try await withThrowingTaskGroup { group in
                     for worker in 0..<3 {
                         let port = cluster.plans[worker].respPort
                         group.addTask {
-                            let redis = try RedisTestClient(port: port, timeout: .seconds(20))
+                            let redis = try RedisTestClient(port: port)
                             for round in 0..<40 {
                                 let (from, to) = ((round + worker) % 3, (round + worker + 1) % 3)
                                 _ = try redis.call("RPOPLPUSH", "queue:\(from)", "queue:\(to)")
@@ -149,7 +150,7 @@ extension ClusterTests {
         @Test("pipelined commands of one connection take effect in order, across keys and types")
         func order() async throws {
             try await ProcessCluster.run { cluster in
-                let redis = try cluster.redis(0, timeout: .seconds(20))
+                let redis = try cluster.redis(0)
                 let other = try cluster.redis(1)
                 func replies(_ commands: String) throws -> [String] {
                     let commands = commands.split(separator: ";").map {
@@ -185,7 +186,7 @@ extension ClusterTests {
         @Test("pipelined pushes to a list are batched into a few writes")
         func filledList() async throws {
             try await ProcessCluster.run { cluster in
-                let redis = try cluster.redis(0, timeout: .seconds(20))
+                let redis = try cluster.redis(0)
                 let commands = (0..<3000).map { number in
                     ["RPUSH", "list", "\(number)" + String(repeating: "x", count: 200)]
                 }
@@ -240,7 +241,7 @@ extension ClusterTests {
         @Test("pipelined scripts are not much slower than scripts sent one at a time")
         func pipelinedScripts() async throws {
             try await ProcessCluster.run { cluster in
-                let redis = try cluster.redis(0, timeout: .seconds(20))
+                let redis = try cluster.redis(0)
                 let script = "return redis.call('SET', KEYS[1], ARGV[1])"
                 let commands = (0..<100).map { ["EVAL", script, "1", "k", "\($0)"] }
                 for command in commands { _ = try redis.call(command) }
@@ -301,7 +302,7 @@ extension ClusterTests {
             try await ProcessCluster.run { cluster in
                 cluster.kill9(2)
                 let (pushing, moving) = (try cluster.redis(0), try cluster.redis(1))
-                try await eventually("the surviving nodes accept commands", within: .seconds(10)) {
+                try await eventually("the surviving nodes accept commands") {
                     try pushing.call("RPUSH", "warm", "1").integer != nil
                 }
                 for round in 0..<20 {
@@ -369,15 +370,14 @@ extension ClusterTests {
         @Test("an owner that missed FLUSHALL does not resurrect the flushed keys (T5)")
         func flush() async throws {
             try await ProcessCluster.run { cluster in
-                let clients = try (0..<3).map { try cluster.redis($0, timeout: .seconds(20)) }
+                let clients = try (0..<3).map { try cluster.redis($0) }
                 for key in 0..<200 { _ = try clients[0].call("SET", "key:\(key)", "old") }
                 cluster.pause(2)
                 try #require(try clients[0].call("FLUSHALL") == .ok)
                 try #require(try clients[1].call("SET", "new", "1") == .ok)
                 try #require(try clients[1].call("DBSIZE").integer == 1)
                 cluster.resume(2)
-                try await eventually("the third owner has applied the flush", within: .seconds(30))
-                {
+                try await eventually("the third owner has applied the flush") {
                     let page = try clients[2].call("KEYS", "*").elements ?? []
                     return page.compactMap(\.text) == ["new"]
                 }

@@ -1,10 +1,11 @@
 import Foundation
 import Glibc
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Backup and restore")
+    @Suite("Backup and restore", .long)
     struct Backup {
         private static func tool(
             _ cluster: ProcessCluster, _ arguments: String...

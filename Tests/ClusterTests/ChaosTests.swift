@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Fault injection")
+    @Suite("Fault injection", .long)
     struct Chaos {
         private static let arguments = ["--enable-chaos"]
 
@@ -85,7 +86,7 @@ extension ClusterTests {
                 try await Self.apply(cluster, [0], ["partition", "--peer", "n3"])
                 #expect(try Self.write(cluster, 0..<200) == 0)
                 #expect(try await Self.states(cluster, 1)["n3"] == .alive)
-                try await eventually("status reports the broken link", within: .seconds(20)) {
+                try await eventually("status reports the broken link") {
                     let status = try await ServerProcess.run(
                         ServerProcess.binary, ["status", "--server", "\(cluster.plans[1].address)"])
                     return status.code == 1 && status.output.contains("n1: does not reach n3")
@@ -129,7 +130,7 @@ extension ClusterTests {
                 #expect(try Self.write(cluster, 0..<500) == 0)
                 // The connections of n3 stayed open, so only gossip shows that it is back.
                 try await Self.apply(cluster, [2], ["heal"])
-                try await eventually("n3 has the writes it missed", within: .seconds(15)) {
+                try await eventually("n3 has the writes it missed") {
                     let keys = try cluster.http(2, "/metrics").body.split(separator: "\n")
                     return keys.contains("grepvine_keys 500")
                 }

@@ -1,8 +1,9 @@
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("CLIENT KILL")
+    @Suite("CLIENT KILL", .long)
     struct ClientKill {
         @Test("TYPE pubsub selects the subscribers, and TYPE normal the other clients")
         func byType() async throws {

@@ -20,7 +20,8 @@ extension ClusterTests {
             try await ProcessCluster.run(arguments: arguments) { cluster in
                 // A host name is resolved on a thread of its own.
                 let seed = Address(host: "localhost", port: cluster.plans[0].port)
-                var (direct, proxy) = (ClientConfiguration(seeds: [seed]), cluster.proxy(0))
+                var (direct, proxy) = (cluster.direct, cluster.proxy(0))
+                direct.seeds = [seed]
                 if usesTLS {
                     direct.tls = .client(directory: certificates)
                     proxy.tls = direct.tls

@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Cluster settings")
+    @Suite("Cluster settings", .long)
     struct SharedSettings {
         private static func tool(_ line: String, at index: Int, _ cluster: ProcessCluster)
             async throws -> (code: Int32, output: String)

@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Data larger than memory (D3)")
+    @Suite("Data larger than memory (D3)", .long)
     struct ColdValues {
         private static let count = 20_000
 

@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("config check and serve")
+    @Suite("config check and serve", .long)
     struct ConfigCheck {
         /// Flags, a shell command that damages the files first, and a part of the refusal. The
         /// directory `d` holds a node's data, and `c` its certificates.

@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("A process with several nodes")
+    @Suite("A process with several nodes", .long)
     struct Cores {
         private func arguments(_ ports: [UInt16], _ cores: Int, _ data: String) -> [String] {
             [

@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Nodes with a data directory (D1, D2)")
+    @Suite("Nodes with a data directory (D1, D2)", .long)
     struct Disk {
         /// Runs `body` on three nodes, each with its own data directory.
         private static func run(

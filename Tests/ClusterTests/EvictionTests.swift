@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Eviction in a cluster loaded with three times its memory")
+    @Suite("Eviction in a cluster loaded with three times its memory", .long)
     struct Eviction {
         private static let limit = 16 << 20
         private static let arguments = [

@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Cluster formation")
+    @Suite("Cluster formation", .long)
     struct Formation {
         @Test(
             "nodes started together with different seed orders form one cluster (P5)")
@@ -127,7 +128,7 @@ extension ClusterTests {
                     [
                         "serve", "--name", "second", "--port", "\(ports[0])", "--resp-port",
                         "\(ports[1])", "--http-port", "\(ports[2])", "--data", data,
-                    ], within: .seconds(10))
+                    ])
                 try #require(second.code == 5)
                 try #require(second.output.contains("\(data) is in use by another process"))
                 try #require(try cluster.redis(0).call("PING") == .simple("PONG"))
@@ -151,7 +152,7 @@ extension ClusterTests {
                             "serve", "--name", "n0", "--port", "\(ports[0])", "--resp-port",
                             "\(ports[1])", "--http-port", "\(ports[2])", "--data", data,
                             "--cluster", "pears",
-                        ], within: .seconds(10))
+                        ])
                     try #require(second.code == 2)
                     try #require(second.output.contains("belongs to the cluster 'apples'"))
                 }

@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Grep over RESP and HTTP")
+    @Suite("Grep over RESP and HTTP", .long)
     struct GrepFrontends {
         private static func populate(_ cluster: ProcessCluster) throws {
             for key in 0..<40 {
@@ -135,7 +136,7 @@ extension ClusterTests {
                         .first { $0.hasPrefix("grepvine_grep_streams ") }.map(String.init)
                 }
                 let socket = try TCPSocket(
-                    port: cluster.plans[0].httpPort, timeout: .seconds(20), receiveBuffer: 4096)
+                    port: cluster.plans[0].httpPort, receiveBuffer: 4096)
                 try socket.write(
                     Array("GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: x\r\n\r\n".utf8))
                 let begun = try #require(try socket.read())

@@ -2,10 +2,11 @@ import Foundation
 import Glibc
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Time and resource limits of grep")
+    @Suite("Time and resource limits of grep", .long)
     struct GrepLimits {
         /// Writes `count` documents of `lines` lines each, through the three nodes in turn.
         private static func populate(
@@ -108,7 +109,7 @@ extension ClusterTests {
             _ begin: () async throws -> () -> Void
         ) async throws {
             // The grep may finish before the client disconnects; retry in that case.
-            try await eventually("a scan for \(frontend) is cancelled", within: .seconds(60)) {
+            try await eventually("a scan for \(frontend) is cancelled") {
                 let before = try (1...2).map { try metric(cluster, $0, "searches_cancelled_total") }
                 let disconnect = try await begin()
                 try await eventually("owners search") {
@@ -119,7 +120,7 @@ extension ClusterTests {
                     try (0...2).allSatisfy { try metric(cluster, $0, "searches") == 0 }
                 }
                 // The search thread reports the cancellation itself.
-                try await eventually("the owners count the cancellation", within: .seconds(5)) {
+                try await eventually("the owners count the cancellation", within: .seconds(25)) {
                     try (1...2).allSatisfy {
                         try metric(cluster, $0, "searches_cancelled_total") > before[$0 - 1]
                     }
@@ -137,7 +138,7 @@ extension ClusterTests {
                     "grep", "-c", "needle 7+ ", "--server", servers[0],
                 ])
                 try #require(complete.output.split(separator: "\n").count == 24)
-                try await eventually("a scan is shared", within: .seconds(120)) {
+                try await eventually("a scan is shared") {
                     try await withThrowingTaskGroup(of: String.self) { group in
                         for number in 0..<9 {
                             group.addTask {
@@ -210,7 +211,7 @@ extension ClusterTests {
                     try #require(try cluster.redis(0).call("SET", "big:\(key)", text) == .ok)
                 }
                 let socket = try TCPSocket(
-                    port: cluster.plans[0].httpPort, timeout: .seconds(20), receiveBuffer: 4096)
+                    port: cluster.plans[0].httpPort, receiveBuffer: 4096)
                 try socket.write(Array("GET /v1/grep?pattern=needle HTTP/1.0\r\n\r\n".utf8))
                 _ = try #require(try socket.read())
                 let arguments = ["grep", "-c", "needle", "--server", "\(cluster.plans[0].address)"]

@@ -1,9 +1,10 @@
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Grep with a stale owner: minimum versions and QUORUM")
+    @Suite("Grep with a stale owner: minimum versions and QUORUM", .long)
     struct GrepMinVersions {
         private static let keys = (10..<70).map { "doc:\($0)" }
 
@@ -28,7 +29,7 @@ extension ClusterTests {
 
         /// Waits until a plain grep through n2 finds some old values, which only n3 has.
         private static func expectOldValues(_ cluster: ProcessCluster) async throws {
-            try await eventually("a grep searches the stale owner", within: .seconds(10)) {
+            try await eventually("a grep searches the stale owner") {
                 let plain = try await grep(cluster, 1)
                 let old = plain.lines.count { $0.hasSuffix("old needle") }
                 return plain.code == 0 && (1..<keys.count).contains(old)

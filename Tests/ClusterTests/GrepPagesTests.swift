@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Grep pagination")
+    @Suite("Grep pagination", .long)
     struct GrepPages {
         private static func populate(_ cluster: ProcessCluster) throws {
             for key in 0..<50 {

@@ -27,7 +27,7 @@ extension ClusterTests {
                 try #require(load.code == 0, "\(load.output)")
                 try await Self.compare(ripgrep, tree, servers: servers)
                 cluster.kill9(1)
-                try await eventually("the surviving nodes accept writes", within: .seconds(10)) {
+                try await eventually("the surviving nodes accept writes") {
                     try cluster.redis(0).call("SET", "tree-is-loaded", "") == .ok
                 }
                 // The dead node is still in the server list.
@@ -50,7 +50,7 @@ extension ClusterTests {
                 try #require(complete.output.split(separator: "\n").count == 90)
                 cluster.kill9(1)
                 cluster.kill9(2)
-                let some = try await eventually("a partial result", within: .seconds(20)) {
+                let some = try await eventually("a partial result") {
                     let run = try await Self.tool(["grep", "-c", "needle", "--server", server])
                     return run.code == 3 ? run : nil
                 }
@@ -74,7 +74,7 @@ extension ClusterTests {
                 cluster.kill9(1)
                 cluster.kill9(2)
                 try await eventually(
-                    "the surviving node returns a complete result", within: .seconds(20)
+                    "the surviving node returns a complete result"
                 ) {
                     let run = try await Self.tool([
                         "grep", "-l", "needle", "--server", "\(cluster.plans[0].address)",

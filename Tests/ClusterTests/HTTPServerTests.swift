@@ -1,8 +1,9 @@
 import Glibc
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("HTTP connections and reports")
+    @Suite("HTTP connections and reports", .long)
     struct HTTPServer {
         private static let body = Array(#"{"word":"needle"}"#.utf8)
         private static let head = Array(
@@ -11,7 +12,7 @@ extension ClusterTests {
 
         /// Returns a connection on which the node waits for the body of an ingest.
         private static func started(_ cluster: ProcessCluster) throws -> TCPSocket {
-            let socket = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
+            let socket = try TCPSocket(port: cluster.plans[0].httpPort)
             try socket.write(head)
             try #require(try socket.read() == Array("HTTP/1.1 100 Continue\r\n\r\n".utf8))
             return socket
@@ -24,7 +25,7 @@ extension ClusterTests {
         @Test("a stalled body gets 408, and an idle connection is closed")
         func timeouts() async throws {
             try await ProcessCluster.run(1, arguments: ["--client-timeout", "1s"]) { cluster in
-                let idle = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
+                let idle = try TCPSocket(port: cluster.plans[0].httpPort)
                 try idle.write(Array("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
                 let stalled = try Self.started(cluster)
                 try stalled.write(Array(Self.body.prefix(3)))
@@ -39,7 +40,7 @@ extension ClusterTests {
         @Test("a refusal reaches a client that reads only after a slow upload")
         func slowUpload() async throws {
             try await ProcessCluster.run(1) { cluster in
-                let socket = try TCPSocket(port: cluster.plans[0].httpPort, timeout: .seconds(15))
+                let socket = try TCPSocket(port: cluster.plans[0].httpPort)
                 let head = "POST /nowhere HTTP/1.1\r\nHost: a\r\nContent-Length: 400000\r\n\r\n"
                 try socket.write(Array(head.utf8))
                 for _ in 0..<20 {
@@ -78,7 +79,7 @@ extension ClusterTests {
         func changes() async throws {
             try await ProcessCluster.run(1) { cluster in
                 let port = cluster.plans[0].httpPort
-                let socket = try TCPSocket(port: port, timeout: .seconds(15))
+                let socket = try TCPSocket(port: port)
                 try socket.write(Array("GET /v1/changes HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
                 var text = ""
                 func read(until part: String) throws {
@@ -108,7 +109,7 @@ extension ClusterTests {
                 #expect(healthy.ranges(of: #""activity":"#).count == 3)
                 cluster.pause(2)
                 let (status, body) = try ProcessCluster.http(
-                    port: cluster.plans[0].httpPort, "/v1/status", timeout: .seconds(15))
+                    port: cluster.plans[0].httpPort, "/v1/status")
                 #expect(status == 200 && body.hasPrefix(#"{"healthy":false"#))
                 #expect(body.contains("n3 ") && body.ranges(of: #""keys":0"#).count == 2)
             }

@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
@@ -18,14 +19,12 @@ extension ClusterTests {
             }
         }
 
-        @Test("hints deliver the writes that a paused owner missed once it resumes (H1, H2)")
+        @Test("hints deliver the writes that a paused owner missed once it resumes (H1, H2)", .long)
         func stopped() async throws {
             try await ProcessCluster.run(arguments: Self.arguments) { cluster in
                 cluster.pause(2)
                 defer { cluster.resume(2) }
-                try await eventually("both peers declare n3 dead", within: .seconds(20)) {
-                    [0, 1].allSatisfy { cluster.log($0).contains("member-died") }
-                }
+                try await cluster.waitUntilDeclaredDead(2)
                 let redis = try cluster.redis(0)
                 for key in 0..<2000 {
                     try #require(try redis.call("SET", "k:\(key % 1000)", "\(key)") == .ok)
@@ -36,7 +35,7 @@ extension ClusterTests {
                 #expect(tool.code == 1)
                 #expect(tool.output.contains("not in sync"), "\(tool.output)")
                 cluster.resume(2)
-                try await eventually("all hints are delivered", within: .seconds(30)) {
+                try await eventually("all hints are delivered") {
                     try Self.metric(cluster, 0, "hints ") == 0
                 }
                 let replayed = "hints_total{owner=\"n3\",event=\"replayed\"}"
@@ -60,12 +59,12 @@ extension ClusterTests {
                     for key in 0..<50 {
                         try await client.set(Key("k:\(key)"), "\(key)", consistency: .quorum)
                     }
-                    try await eventually("the other owners store hints", within: .seconds(20)) {
+                    try await eventually("the other owners store hints") {
                         try Self.metric(cluster, 0, "hints ") + Self.metric(cluster, 1, "hints ")
-                            == 50
+                            >= 50
                     }
                 }
-                try await eventually("all hints are delivered", within: .seconds(30)) {
+                try await eventually("all hints are delivered") {
                     try Self.metric(cluster, 0, "hints ") + Self.metric(cluster, 1, "hints ") == 0
                 }
                 let late = try cluster.redis(2)

@@ -1,11 +1,12 @@
 import Glibc
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
     /// Checks that a node under attack stays up, serves other clients and bounds its memory.
-    @Suite("Hostile clients")
+    @Suite("Hostile clients", .long)
     struct Hostile {
         /// Memory bound for a node with little data, under any of these attacks.
         private static let maxResidentBytes = 400 << 20
@@ -47,14 +48,14 @@ extension ClusterTests {
         @Test("a client that requests gigabytes and never reads is disconnected early (W6)")
         func neverReads() async throws {
             try await ProcessCluster.run(1, arguments: ["--client-timeout", "2s"]) { cluster in
-                let redis = try cluster.redis(0, timeout: .seconds(5))
+                let redis = try cluster.redis(0)
                 let value = String(repeating: "v", count: 4 << 20)
                 try #require(try redis.call("SET", "big", value) == .ok)
                 let before = try cluster.process(0).residentBytes
                 let get = RedisTestClient.command(["GET", "big"])
                 let greedy = try TCPSocket(port: cluster.plans[0].respPort, receiveBuffer: 4096)
                 try greedy.write(Array(repeating: get, count: 1000).flatMap { $0 })
-                try await eventually("the node disconnects the client", within: .seconds(15)) {
+                try await eventually("the node disconnects the client", within: .seconds(25)) {
                     try #require(try redis.call("PING") == .simple("PONG"))
                     try #require(
                         try cluster.process(0).residentBytes - before < Self.maxResidentBytes)
@@ -64,7 +65,7 @@ extension ClusterTests {
                 let many = try TCPSocket(port: cluster.plans[0].respPort, receiveBuffer: 4096)
                 try many.write(
                     RedisTestClient.command(["MGET"] + Array(repeating: "big", count: 500)))
-                try await eventually("the node disconnects the MGET client", within: .seconds(15)) {
+                try await eventually("the node disconnects the MGET client", within: .seconds(25)) {
                     try #require(
                         try cluster.process(0).residentBytes - before < Self.maxResidentBytes)
                     return try Self.wasDisconnected(many, cluster, count: 2)
@@ -79,7 +80,7 @@ extension ClusterTests {
                 let idle = try (0..<5).map { _ in try cluster.redis(0) }
                 for redis in idle { try #require(try redis.call("PING") == .simple("PONG")) }
                 // The extra client gets an error and is disconnected.
-                let late = try TCPSocket(port: cluster.plans[0].respPort, timeout: .seconds(5))
+                let late = try TCPSocket(port: cluster.plans[0].respPort)
                 let reply = String(decoding: try late.readToEnd(), as: UTF8.self)
                 #expect(reply == "-ERR max number of clients reached\r\n")
                 for _ in 0..<100 { #expect(try cluster.http(0, "/livez").status == 200) }

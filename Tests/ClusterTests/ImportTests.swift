@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineClient
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Import")
+    @Suite("Import", .long)
     struct Import {
         private static let count = 6000
 
@@ -26,7 +27,7 @@ extension ClusterTests {
         /// Suspends an importer at a moment when it has made progress and holds a part.
         private static func suspend(_ importer: ServerProcess, _ client: Client) async throws {
             let before = try await client.jobs(.list).jobs.first?.doneParts ?? 0
-            try await eventually("the importer holds a part", within: .seconds(60)) {
+            try await eventually("the importer holds a part") {
                 importer.signal(SIGSTOP)
                 if let job = try? await client.jobs(.list).jobs.first, job.doneParts > before,
                     job.parts.contains(where: { $0.state == .claimed })
@@ -39,7 +40,7 @@ extension ClusterTests {
         }
 
         private static func exitCode(of importer: ServerProcess) async throws -> Int32 {
-            try await eventually("the importer ends", within: .seconds(120)) { importer.exitCode }
+            try await eventually("the importer ends") { importer.exitCode }
         }
 
         @Test("an import survives SIGINT, SIGKILL and the loss of a node, in the order of lines")

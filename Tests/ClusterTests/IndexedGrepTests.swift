@@ -1,8 +1,9 @@
 import Foundation
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Cluster-wide grep with trigram indexes")
+    @Suite("Cluster-wide grep with trigram indexes", .long)
     struct IndexedGrep {
         private static let patterns = [
             ["needle"], ["-i", "NEEDLE"], ["^needle 7"], ["-c", "line 1"], ["-l", "needle 77"],
@@ -23,7 +24,7 @@ extension ClusterTests {
                 let load = try await Grep.tool(
                     ["load", tree, "--consistency", "all", "--server", servers[0]])
                 try #require(load.code == 0, "\(load.output)")
-                try await eventually("every node has indexes", within: .seconds(60)) {
+                try await eventually("every node has indexes") {
                     try (0..<3).allSatisfy {
                         try Self.metric("grep_indexed_bytes", of: $0, cluster) > 2_000_000
                     }

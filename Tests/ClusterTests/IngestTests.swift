@@ -1,8 +1,9 @@
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Ingest into a three-node cluster")
+    @Suite("Ingest into a three-node cluster", .long)
     struct Ingest {
         private static let count = 2500
 

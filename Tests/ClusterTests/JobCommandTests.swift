@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Deleting and expiring by pattern from the command line")
+    @Suite("Deleting and expiring by pattern from the command line", .long)
     struct JobCommands {
         @Test("grep counts, refuses without confirmation, and changes the matches as a job")
         func deleteAndExpire() async throws {
@@ -14,8 +15,7 @@ extension ClusterTests {
                 {
                     let arguments = "\(line) --server \(cluster.plans[index].address)"
                     let result = try await ServerProcess.run(
-                        ServerProcess.binary, arguments.split(separator: " ").map(String.init),
-                        within: .seconds(60))
+                        ServerProcess.binary, arguments.split(separator: " ").map(String.init))
                     try #require(result.code == code, "\(line): \(result.output)")
                     return result.output
                 }

@@ -1,8 +1,9 @@
 import Foundation
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Keys over HTTP")
+    @Suite("Keys over HTTP", .long)
     struct KeysOverHTTP {
         @Test("a document is edited, read and listed through the nodes that survive its writer")
         func survivesWriter() async throws {
@@ -13,7 +14,7 @@ extension ClusterTests {
                     throws -> String
                 {
                     let port = cluster.plans[index].httpPort
-                    let socket = try TCPSocket(port: port, timeout: .seconds(20))
+                    let socket = try TCPSocket(port: port)
                     let head = [
                         line + " HTTP/1.1", "Host: x", "Connection: close", header,
                         "Content-Length: \(body.utf8.count)", "", body,

@@ -19,10 +19,14 @@ extension ClusterTests {
                 defer { cluster.resume(1) }
                 let clock = ContinuousClock()
                 let end = clock.now + Self.stall
-                try await eventually("n2 is suspected by both", within: Self.stall) {
-                    [0, 2].allSatisfy { cluster.log($0).contains("member-suspected") }
+                for index in [0, 2] {
+                    try await eventually("n\(index + 1) suspects n2") { () -> Bool in
+                        let members = try await Self.members(cluster, index)
+                        return members.contains { $0.name == "n2" && $0.liveness != .alive }
+                            && cluster.log(index).contains("member-suspected")
+                    }
                 }
-                try await eventually("the pause is over", within: .seconds(60)) { clock.now >= end }
+                try await eventually("the pause is over") { clock.now >= end }
                 // The node keeps its membership and its partitions even if it was declared dead.
                 let during = try await Self.members(cluster, 0)
                 try #require(during.map(\.id) == before.map(\.id))
@@ -30,7 +34,7 @@ extension ClusterTests {
                 cluster.resume(1)
                 for index in 0..<3 {
                     try await eventually(
-                        "n\(index + 1) sees all members alive", within: .seconds(20)
+                        "n\(index + 1) sees all members alive"
                     ) {
                         try await Self.members(cluster, index).allSatisfy { $0.liveness == .alive }
                     }
@@ -56,7 +60,7 @@ extension ClusterTests {
                         "--seeds", cluster.plans.map { "\($0.address)" }.joined(separator: ","),
                     ], log: log)
                 defer { double.kill9() }
-                let code = try await eventually("the second process exits", within: .seconds(10)) {
+                let code = try await eventually("the second process exits") {
                     double.exitCode
                 }
                 #expect(code == 2)
@@ -88,14 +92,15 @@ extension ClusterTests {
                     try cluster.start(index)
                 }
                 try await cluster.waitReady()
-                let metrics = try cluster.http(0, "/metrics").body
                 for line in [
                     "grepvine_gossip_sent_packets_total{kind=\"ping\"}",
                     "grepvine_gossip_received_bytes_total{kind=\"ack\"}",
                     "grepvine_topology_members 3", "grepvine_gossip_local_health",
                     "grepvine_member_suspicion_reports{member=\"n2\"} 0",
                 ] {
-                    #expect(metrics.contains(line), "\(line)")
+                    try await eventually(line) {
+                        try cluster.http(0, "/metrics").body.contains(line)
+                    }
                 }
             }
         }

@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import ProcessTestSupport
+import TestSupport
 
 /// A bridge that connects nodes in separate network namespaces, so that packets can be dropped in
 /// one direction. Requires root and iproute2. The namespaces are deleted on deinit.

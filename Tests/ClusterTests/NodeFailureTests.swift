@@ -118,7 +118,7 @@ extension ClusterTests {
                     try #require(try redis.call("CONSISTENCY", "ALL") == .ok)
                     for key in 0..<50 {
                         let expected = (0..<writes).last { $0 % 50 == key }.map { "\($0)" }
-                        try await eventually("n\(index + 1) agrees at ALL", within: .seconds(10)) {
+                        try await eventually("n\(index + 1) agrees at ALL") {
                             try redis.call("GET", "paused:\(key)").text == expected
                         }
                     }
@@ -149,7 +149,7 @@ extension ClusterTests {
                         try await client.set(
                             "k", [1], consistency: .all, retrying: version)
                     }
-                    try await eventually("the retry reaches all owners", within: .seconds(20)) {
+                    try await eventually("the retry reaches all owners") {
                         let receipt = try? await retry()
                         return receipt?.version == version && receipt?.acks == 3
                     }
@@ -173,12 +173,10 @@ extension ClusterTests {
                         let seen = try await client.members()
                         return seen.count { $0.liveness == .dead } == 2
                     }
-                    let clock = ContinuousClock()
-                    let started = clock.now
                     let failure = await #expect(throws: Failure.self) {
                         try await client.set("k", "v", consistency: .quorum)
                     }
-                    #expect(clock.now - started < Self.operationTimeout)
+                    // A write that waited for its deadline would fail as an indefinite timeout.
                     #expect(failure?.code == .unavailable)
                     #expect(failure?.isDefinite == true)
                     #expect(failure?.message.contains("n2") == true)

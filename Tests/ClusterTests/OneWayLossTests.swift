@@ -1,8 +1,9 @@
 import Foundation
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("One-way packet loss")
+    @Suite("One-way packet loss", .long)
     struct OneWayLoss {
         private static let port: UInt16 = 7946
 

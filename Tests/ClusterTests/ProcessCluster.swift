@@ -75,10 +75,22 @@ final class ProcessCluster {
             plan.commandLine, environment: plan.environment, log: logPath(index))
     }
 
-    func waitReady(_ indices: [Int]? = nil, within limit: Duration = .seconds(30)) async throws {
+    func waitReady(_ indices: [Int]? = nil, within limit: Duration = harnessTimeout) async throws {
         for index in indices ?? Array(plans.indices) {
             try await eventually("\(plans[index].name) is ready", within: limit) {
                 try self.http(index, "/readyz").status == 200
+            }
+        }
+    }
+
+    /// Waits until all other nodes consider a node dead. Their logs cannot show this, because a
+    /// stall may have caused an earlier `member-died`.
+    func waitUntilDeclaredDead(_ index: Int) async throws {
+        let name = plans[index].name
+        for peer in plans.indices where peer != index {
+            try await eventually("\(plans[peer].name) declares \(name) dead") { () -> Bool in
+                let members = try await withClient(self.proxy(peer)) { try await $0.members() }
+                return members.contains { $0.name == name && $0.liveness == .dead }
             }
         }
     }
@@ -107,7 +119,7 @@ final class ProcessCluster {
         directory.path + "/\(plans[index].name).log"
     }
 
-    func redis(_ index: Int, timeout: Duration = .seconds(8)) throws -> RedisTestClient {
+    func redis(_ index: Int, timeout: Duration = harnessTimeout) throws -> RedisTestClient {
         try RedisTestClient(port: plans[index].respPort, timeout: timeout)
     }
 
@@ -120,11 +132,19 @@ final class ProcessCluster {
 
     /// Returns the configuration of a client that sends every request to this node.
     func proxy(_ index: Int) -> ClientConfiguration {
-        ClientConfiguration(proxy: plans[index].address)
+        Self.extendingTimeouts(ClientConfiguration(proxy: plans[index].address))
     }
 
     /// The configuration of a client that sends requests directly to the owners.
-    var direct: ClientConfiguration { ClientConfiguration(seeds: plans.map(\.address)) }
+    var direct: ClientConfiguration {
+        Self.extendingTimeouts(ClientConfiguration(seeds: plans.map(\.address)))
+    }
+
+    private static func extendingTimeouts(_ base: ClientConfiguration) -> ClientConfiguration {
+        var configuration = base
+        (configuration.timeout, configuration.connectTimeout) = (harnessTimeout, harnessTimeout)
+        return configuration
+    }
 
     func http(_ index: Int, _ path: String) throws -> (status: Int, body: String) {
         try Self.http(port: plans[index].httpPort, path)
@@ -132,7 +152,7 @@ final class ProcessCluster {
 
     static func http(
         port: UInt16, _ path: String, method: String = "GET", header: String? = nil,
-        body content: String = "", timeout: Duration = .seconds(8)
+        body content: String = "", timeout: Duration = harnessTimeout
     ) throws -> (status: Int, body: String) {
         let socket = try TCPSocket(port: port, timeout: timeout)
         let length = method == "GET" ? nil : "Content-Length: \(content.utf8.count)"

@@ -1,8 +1,9 @@
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Failure of the proposer of atomic commands (C6)")
+    @Suite("Failure of the proposer of atomic commands (C6)", .long)
     struct ProposerFailures {
         @Test("when a node dies, commands sent to other nodes succeed and apply exactly once (C6)")
         func deadProposer() async throws {

@@ -5,7 +5,7 @@ final class RedisTestClient {
     let socket: TCPSocket
     private var pending: [UInt8] = []
 
-    init(port: UInt16, timeout: Duration = .seconds(8), host: UInt32 = 1) throws {
+    init(port: UInt16, timeout: Duration = harnessTimeout, host: UInt32 = 1) throws {
         socket = try TCPSocket(port: port, timeout: timeout, host: host)
     }
 

@@ -1,10 +1,11 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
     /// Runs unmodified Redis tools and client libraries against a cluster.
-    @Suite("Compatibility with Redis tools")
+    @Suite("Compatibility with Redis tools", .long)
     struct RedisTools {
         static let cli = ServerProcess.find("redis-cli")
         static let benchmark = ServerProcess.find("redis-benchmark")

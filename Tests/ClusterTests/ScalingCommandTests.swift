@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineClient
+import TestSupport
 import Testing
 
 extension ClusterTests {
@@ -56,6 +57,7 @@ extension ClusterTests {
                 try await Self.tool("leave n9", cluster, exits: 2)
                 try await Self.tool("leave n9 --if-member", cluster)
                 try cluster.start(3)
+                try await cluster.waitReady([3])
                 let joined = try await Self.tool("topology --wait --json", cluster)
                 #expect(joined.ranges(of: #""state":"active""#).count == 4, "\(joined)")
                 try await Self.tool("await-sync", cluster)
@@ -67,7 +69,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("a node that has left stays out under its --join-id, and joins under another")
+        @Test("a node that has left stays out under its --join-id, and joins under another", .long)
         func joinID() async throws {
             try await Self.run { cluster in
                 cluster.plans[3].arguments += ["--data", cluster.directory.path + "/n4"]
@@ -92,7 +94,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("a member whose name does not resolve is reached where it connects from")
+        @Test("a member whose name does not resolve is reached where it connects from", .long)
         func unresolvedName() async throws {
             try await ProcessCluster.run(2, starting: false) { cluster in
                 cluster.plans[1].arguments += ["--advertise", "n2.invalid"]
@@ -104,7 +106,9 @@ extension ClusterTests {
             }
         }
 
-        @Test("a node is admitted by hand, and a member is removed directly after it was killed")
+        @Test(
+            "a node is admitted by hand, and a member is removed directly after it was killed",
+            .long)
         func applyAndRemove() async throws {
             try await Self.run(arguments: ["--auto-join", "off"]) { cluster in
                 try cluster.start(3)
@@ -123,7 +127,7 @@ extension ClusterTests {
             }
         }
 
-        @Test("after the loss of a majority of the council, only a forced removal succeeds")
+        @Test("after the loss of a majority of the council, only a forced removal succeeds", .long)
         func lostCouncil() async throws {
             try await Self.run { cluster in
                 try await Self.tool("await-sync", cluster)
@@ -134,6 +138,7 @@ extension ClusterTests {
                 let forced = try await Self.tool("remove --force n2 n3", cluster)
                 #expect(forced.contains("lost a majority of their owners"), "\(forced)")
                 try cluster.start(3)
+                try await cluster.waitReady([3])
                 try await Self.tool("topology --wait", cluster)
                 try await Self.expectAllKeys(cluster, at: 3)
             }

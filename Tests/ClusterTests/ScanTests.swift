@@ -1,14 +1,15 @@
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Keyspace scans in a cluster")
+    @Suite("Keyspace scans in a cluster", .long)
     struct Scans {
         @Test("DBSIZE and KEYS miss no key while a killed node rejoins")
         func duringRestart() async throws {
             try await ProcessCluster.run(4) { cluster in
-                let redis = try cluster.redis(0, timeout: .seconds(20))
+                let redis = try cluster.redis(0)
                 let all = try cluster.redis(0)
                 try #require(try all.call("CONSISTENCY", "ALL") == .ok)
                 for key in 0..<1000 { try #require(try all.call("SET", "k:\(key)", "v") == .ok) }
@@ -22,7 +23,7 @@ extension ClusterTests {
                     }
                     try cluster.start(index)
                     // Poll from before the peers notice the restart until the node has recovered.
-                    try await eventually("the node is ready", within: .seconds(60)) { () -> Bool in
+                    try await eventually("the node is ready") { () -> Bool in
                         for _ in 0..<20 { #expect((try? redis.call("DBSIZE"))?.integer == 1000) }
                         #expect((try? redis.call("KEYS", "k:*"))?.elements?.count == 1000)
                         return try cluster.http(index, "/readyz").status == 200

@@ -1,10 +1,11 @@
 import Foundation
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
 @testable import GrepvineDocuments
 
-@Suite("Schemas compared with Python's jsonschema")
+@Suite("Schemas compared with Python's jsonschema", .long)
 struct SchemaOracleTests {
     private static let python = "/usr/bin/python3"
     private static let script = URL(fileURLWithPath: #filePath)

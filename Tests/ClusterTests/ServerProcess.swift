@@ -1,6 +1,6 @@
 import Foundation
 import Glibc
-import ProcessTestSupport
+import TestSupport
 
 /// A child process, `grepvine` by default, whose output goes to a file. The process is killed on
 /// deinit.
@@ -77,7 +77,7 @@ final class ServerProcess {
 
     /// Runs a command to completion and returns its exit code and output.
     static func run(
-        _ executable: String, _ arguments: [String], within limit: Duration = .seconds(60)
+        _ executable: String, _ arguments: [String], within limit: Duration = harnessTimeout
     ) async throws -> (code: Int32, output: String) {
         let directory = try TemporaryDirectory()
         let process = try ServerProcess(
@@ -108,9 +108,13 @@ final class TemporaryDirectory {
     deinit { try? FileManager.default.removeItem(atPath: path) }
 }
 
+/// The limit of a wait that is expected to succeed, even on a busy machine.
+let harnessTimeout = Duration.seconds(120)
+
 /// Polls until the closure returns a value. Throws if `limit` elapses first.
 func eventually<Value>(
-    _ expectation: String, within limit: Duration = .seconds(20), _ poll: () async throws -> Value?
+    _ expectation: String, within limit: Duration = harnessTimeout,
+    _ poll: () async throws -> Value?
 ) async throws -> Value {
     let clock = ContinuousClock()
     let end = clock.now + limit
@@ -130,7 +134,7 @@ func eventually<Value>(
 
 /// Polls until `condition` holds. Throws if `limit` elapses first.
 func eventually(
-    _ expectation: String, within limit: Duration = .seconds(20),
+    _ expectation: String, within limit: Duration = harnessTimeout,
     _ condition: () async throws -> Bool
 ) async throws {
     let _: Bool = try await eventually(expectation, within: limit) {

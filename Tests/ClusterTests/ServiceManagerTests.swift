@@ -1,6 +1,7 @@
 import Foundation
 import Glibc
 import GrepvineTransport
+import TestSupport
 import Testing
 
 /// The notification socket of a service manager.
@@ -35,7 +36,7 @@ private final class ManagerSocket {
 }
 
 extension ClusterTests {
-    @Suite("A node under a service manager")
+    @Suite("A node under a service manager", .long)
     struct ServiceManager {
         @Test(
             "a node reports its start, its event loops, a reload and its stop",

@@ -2,11 +2,12 @@ import Foundation
 import GrepvineClient
 import GrepvineServer
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
     /// Starts nodes with non-default `serve` settings and checks their values, origins and effects.
-    @Suite("Settings of a running node")
+    @Suite("Settings of a running node", .long)
     struct Settings {
         private static let secret = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 
@@ -167,7 +168,7 @@ extension ClusterTests {
 
         /// Checks that the node waits for the rest of a partial command until the client timeout.
         private static func checkClientTimeout(_ port: UInt16) throws {
-            let slow = try TCPSocket(port: port, timeout: .seconds(6), host: 2)
+            let slow = try TCPSocket(port: port, host: 2)
             try slow.write(Array("*2\r\n$4\r\nEC".utf8))
             let clock = ContinuousClock()
             let started = clock.now

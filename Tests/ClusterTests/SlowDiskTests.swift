@@ -1,9 +1,10 @@
 import Foundation
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Replies that wait for fsync (D1)")
+    @Suite("Replies that wait for fsync (D1)", .long)
     struct SlowDisk {
         /// C source of a preloaded `fdatasync` that sleeps on every call and fails once the file
         /// `SYNC_FAILS` exists. With `SYNC_FAILS_ONCE`, the failing call removes that file.

@@ -1,11 +1,12 @@
 import Foundation
 import GrepvineClient
 import GrepvineTransport
+import TestSupport
 import Testing
 
 extension ClusterTests {
     /// Short versions of the half-hour runs in `Tests/System/test_replication.py`.
-    @Suite("Soak tests")
+    @Suite("Soak tests", .long)
     struct Soak {
         /// Returns a node's metric samples, keyed by name and labels.
         private static func metrics(

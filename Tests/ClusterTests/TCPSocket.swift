@@ -11,9 +11,12 @@ struct HarnessError: Error, CustomStringConvertible {
 final class TCPSocket {
     private(set) var descriptor: Int32
 
+    /// The default timeout is below a node's default client timeout, so that a test can tell
+    /// whether the node closed a connection for another reason.
+    ///
     /// - Parameter host: The last octet of the address 127.0.0.x.
     init(
-        port: UInt16, timeout: Duration = .seconds(5), host: UInt32 = 1,
+        port: UInt16, timeout: Duration = .seconds(25), host: UInt32 = 1,
         receiveBuffer: Int32? = nil
     ) throws {
         // Node processes started later must not inherit the socket.
@@ -91,12 +94,17 @@ final class TCPSocket {
 
 /// Finds unused loopback ports below the system's ephemeral port range.
 enum LoopbackPort {
-    /// The ports of this process. The processes of `Tests/Tools/test.sh` have separate ranges, so
-    /// that none takes the port of a node that another has stopped and will start again.
+    /// The ports of this process. Test processes have separate ranges, so that none takes the port
+    /// of a node that another has stopped and will start again. A socket that stays open on the
+    /// port before the range reserves it.
     private static let range: Range<UInt16> = {
-        let shard = getenv("GREPVINE_TEST_SHARD").flatMap { UInt16(String(cString: $0)) }
-        let first = 20_000 + 1000 * (shard ?? 0)
-        return first..<first + 990
+        let reservation = socket(AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+        let starts = stride(from: UInt16(10_000), to: 32_000, by: 1000).reversed()
+        guard let start = starts.first(where: { bind(reservation, to: $0) }) else {
+            preconditionFailure(
+                "other test processes have reserved all \(starts.count) port ranges")
+        }
+        return start + 1..<start + 990
     }()
 
     static func address(_ port: UInt16, host: UInt32 = 1) -> sockaddr_in {
@@ -133,10 +141,14 @@ enum LoopbackPort {
     private static func isFree(_ port: UInt16, _ kind: __socket_type) -> Bool {
         let descriptor = socket(AF_INET, Int32(kind.rawValue), 0)
         defer { close(descriptor) }
+        return bind(descriptor, to: port)
+    }
+
+    private static func bind(_ descriptor: Int32, to port: UInt16) -> Bool {
         var address = address(port)
         return withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+                Glibc.bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
         } == 0
     }

@@ -17,28 +17,28 @@ extension ClusterTests {
                     try #require(try redis.call("SET", "key:\(key)", "v\(key)") == .ok)
                 }
                 try Self.delete(0..<100, redis)
-                try await Self.waitUntilPurged(cluster, within: .seconds(60))
+                try await Self.waitUntilPurged(cluster)
 
                 // One owner is paused and resumes with its old data.
                 cluster.pause(2)
                 defer { cluster.resume(2) }
-                try await Self.waitUntilDeclaredDead(cluster, times: 1)
+                try await cluster.waitUntilDeclaredDead(2)
                 try Self.delete(100..<200, redis)
                 try await Self.wait(.seconds(14))
                 for index in 0..<2 { #expect(try Self.metric("tombstones", cluster, index) == 100) }
                 #expect(try Self.metric("tombstone_gc_lag_seconds", cluster, 0) >= 10)
                 cluster.resume(2)
-                try await Self.waitUntilPurged(cluster, within: .seconds(60))
+                try await Self.waitUntilPurged(cluster)
                 try Self.check(deleted: 0..<200, cluster)
 
                 // One owner is killed and restarts empty.
                 cluster.kill9(2)
-                try await Self.waitUntilDeclaredDead(cluster, times: 2)
+                try await cluster.waitUntilDeclaredDead(2)
                 try Self.delete(200..<250, redis)
                 try await Self.wait(.seconds(14))
                 for index in 0..<2 { #expect(try Self.metric("tombstones", cluster, index) == 50) }
                 try await cluster.restart(2)
-                try await Self.waitUntilPurged(cluster, within: .seconds(60))
+                try await Self.waitUntilPurged(cluster)
                 try Self.check(deleted: 0..<250, cluster)
             }
         }
@@ -47,28 +47,16 @@ extension ClusterTests {
             for key in keys { try #require(try redis.call("DEL", "key:\(key)").integer == 1) }
         }
 
-        private static func waitUntilPurged(_ cluster: ProcessCluster, within limit: Duration)
-            async throws
-        {
-            try await eventually("all tombstones are purged", within: limit) {
+        private static func waitUntilPurged(_ cluster: ProcessCluster) async throws {
+            try await eventually("all tombstones are purged") {
                 try (0..<3).allSatisfy { try metric("tombstones", cluster, $0) == 0 }
-            }
-        }
-
-        private static func waitUntilDeclaredDead(_ cluster: ProcessCluster, times: Int)
-            async throws
-        {
-            try await eventually("both peers declare n3 dead", within: .seconds(20)) {
-                [0, 1].allSatisfy {
-                    cluster.log($0).components(separatedBy: "member-died").count > times
-                }
             }
         }
 
         /// Waits for `time`, which callers choose so that a purge based only on age would have run.
         private static func wait(_ time: Duration) async throws {
             let end = ContinuousClock.now + time
-            try await eventually("time passes", within: time * 2) { ContinuousClock.now >= end }
+            try await eventually("time passes") { ContinuousClock.now >= end }
         }
 
         /// Checks the keys on each replica. Every node owns every key and serves reads at ONE

@@ -1,10 +1,11 @@
 import Foundation
 import Glibc
 import GrepvineClient
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Following changes from the command line")
+    @Suite("Following changes from the command line", .long)
     struct WatchCommands {
         @Test("a cursor from before a restart of the only node gives a gap and the exit code 3")
         func gap() async throws {

@@ -2,6 +2,7 @@ import GrepvineClient
 import GrepvineDistCore
 import GrepvineServer
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -34,7 +35,7 @@ final class AccessTests {
             nodes.append(node)
             seeds.append(node.server.address)
         }
-        let deadline = ContinuousClock.now + .seconds(60)
+        let deadline = ContinuousClock.now + .seconds(120)
         while await run("set other/a theirs --consistency all").code != .success {
             try #require(.now < deadline, "the cluster did not form")
             try await Task.sleep(for: .milliseconds(50))
@@ -49,15 +50,16 @@ final class AccessTests {
     {
         let connection = ["--server", "\(seeds[0])", "--tls-dir", directory.path]
         return await ToolRun(
-            line.split(separator: " ").map(String.init) + connection, variables: variables,
+            line.split(separator: " ").map(String.init) + connection,
+            variables: variables.merging(["GREPVINE_TIMEOUT": "120s"]) { own, _ in own },
             files: files)
     }
 
     private func client(_ credentials: GrepvineCredentials?) -> ClientConfiguration {
         var configuration = ClientConfiguration(seeds: seeds)
         configuration.tls = GrepvineTLSConfiguration(caFile: directory.path + "/ca.pem")
-        (configuration.credentials, configuration.timeout) = (credentials, .seconds(30))
-        configuration.connectTimeout = .seconds(10)
+        (configuration.credentials, configuration.timeout) = (credentials, .seconds(120))
+        configuration.connectTimeout = .seconds(120)
         return configuration
     }
 
@@ -101,7 +103,8 @@ final class AccessTests {
         #expect(result.errors.contains("cannot tell") == evicts)
     }
 
-    @Test("the Swift client works with a password and a token, also after a node has stopped")
+    @Test(
+        "the Swift client works with a password and a token, also after a node has stopped", .long)
     func swiftClient() async throws {
         try await start(3)
         let added = await run(
@@ -134,7 +137,7 @@ final class AccessTests {
         #expect(await run("get other/a").output.trimmed == "theirs")
         try await withClient(client(.token(token))) { client in
             try await client.set("team/a", "ours")
-            let revoked = await run("token revoke \(token)")
+            let revoked = await run("token revoke \(token) --timeout 5s")
             #expect(revoked.code == .partial && revoked.errors.contains("not confirmed by n3"))
             #expect(!revoked.output.contains(token))
             #expect(await code { try await client.get("team/a") } == .unauthenticated)
@@ -158,7 +161,7 @@ final class AccessTests {
         }
     }
 
-    @Test("the commands create, list, use and remove users and tokens")
+    @Test("the commands create, list, use and remove users and tokens", .long)
     func commands() async throws {
         try await start(1)
         let created = await run(

@@ -1,6 +1,6 @@
 import Foundation
 import GrepvineDistCore
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -103,7 +103,7 @@ struct ArgumentParsingTests {
         #expect(run.waitForExit() == 0)
     }
 
-    @Test("every duration, size and integer flag rejects values that are too large")
+    @Test("every duration, size and integer flag rejects values that are too large", .long)
     func tooLarge() async throws {
         let numbers = ["9223372037s", "9999999999s", "99999999999999999999d", "1e9d"]
         let sizes = ["9007199254740993t", "99999999999999999999999", "8388608t"]

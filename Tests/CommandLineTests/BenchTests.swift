@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -56,7 +57,7 @@ struct BenchTests {
         #expect(reply == expected)
     }
 
-    @Test("benchmarking a correct server reports no errors")
+    @Test("benchmarking a correct server reports no errors", .long)
     func measures() async throws {
         let server = try FakeRedisServer()
         defer { server.stop() }
@@ -78,7 +79,7 @@ struct BenchTests {
         #expect(server.keyCount == left)
     }
 
-    @Test("several servers are measured in turn and compared with the first")
+    @Test("several servers are measured in turn and compared with the first", .long)
     func compares() async throws {
         let servers = try (0..<2).map { _ in try FakeRedisServer() }
         defer { for server in servers { server.stop() } }
@@ -127,14 +128,14 @@ struct BenchTests {
     func openLoop() throws {
         let server = try FakeRedisServer(.missingValues)
         defer { server.stop() }
-        var keys = KeySequence.uniform(over: 10, seed: 1)
+        var keys = KeySequence.each(of: 200)
         let round = try connected(to: server).run(
             LoadGenerator.RoundOptions(
                 operation: .get, pipeline: 4, valueSize: 64, rate: 1000,
-                duration: .milliseconds(200)),
+                duration: .seconds(120)),
             keys: &keys)
-        #expect(round.operations <= 200)
-        #expect(round.operations >= 100)
+        #expect(round.operations == 200)
+        #expect(round.elapsed >= 199_000_000)
     }
 
     @Test("benchmarking a stopped server exits as unreachable")
@@ -159,7 +160,7 @@ struct BenchTests {
     private func connected(to server: FakeRedisServer) throws -> LoadGenerator {
         try .connected(
             to: Address(host: "127.0.0.1", port: server.port), connections: 3,
-            timeout: .seconds(20))
+            timeout: .seconds(120))
     }
 
     private func bench(_ server: FakeRedisServer, _ argv: [String]) async -> ToolRun {

@@ -2,6 +2,7 @@ import Foundation
 import GrepvineClient
 import GrepvineServer
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -93,7 +94,7 @@ final class CertificateTests {
         }
     }
 
-    @Test("commands and both benchmarks work over TLS")
+    @Test("commands and both benchmarks work over TLS", .long)
     func commands() async throws {
         try directory.create()
         let node = try secureNode()
@@ -150,13 +151,13 @@ final class CertificateTests {
         try directory.write(
             directory.authority().issue("admin", lifetime: .seconds(-60)), as: "admin")
         let node = try secureNode()
-        var configuration = ClientConfiguration(seeds: [node.server.address])
+        var configuration = node.clientConfiguration
         configuration.tls = .client(directory: path)
         try await withClient(configuration) { [directory] client in
             let failure = await #expect(throws: Failure.self) { try await client.get("k") }
             #expect(failure?.message.contains("expired") == true)
             try directory.renew()
-            let deadline = ContinuousClock.now + .seconds(20)
+            let deadline = ContinuousClock.now + .seconds(120)
             while (try? await client.set("k", "v")) == nil { try #require(.now < deadline) }
         }
     }

@@ -1,6 +1,7 @@
 import GrepvineEngine
 import GrepvineReplication
 import GrepvineServer
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -9,7 +10,7 @@ import Testing
 @Suite("Commands")
 struct CommandTreeTests {
     @Test(
-        "every command's help has examples, and --help-all lists all its flags",
+        "every command's help has examples, and --help-all lists all its flags", .long,
         arguments: Command.all.map(\.name))
     func help(_ name: String) async throws {
         let argv = name.split(separator: " ").map(String.init)

@@ -1,11 +1,11 @@
 import Foundation
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
 @testable import grepvine
 
-@Suite("Shell completion and the man page")
+@Suite("Shell completion and the man page", .long)
 struct CompletionTests {
     private static func find(_ program: String) -> String? {
         ["/bin", "/usr/bin", "/usr/local/bin"].map { "\($0)/\(program)" }

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineServer
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -22,7 +23,8 @@ struct EvictionCheckTests {
         }
     }
 
-    @Test("load, import and restore succeed only if nothing is evicted", arguments: [1, 400])
+    @Test(
+        "load, import and restore succeed only if nothing is evicted", .long, arguments: [1, 400])
     func exitCode(count: Int) async throws {
         let (files, copies) = (try ImportDirectory(), try ImportDirectory())
         defer { withExtendedLifetime((files, copies)) {} }

@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import GrepvineReports
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -30,7 +31,7 @@ struct GrepDecodingTests {
         #expect(await node.run("grep", "--keys", ":7$").output == "user:7\n")
     }
 
-    @Test("an unreadable value makes a search incomplete, but not a listing")
+    @Test("an unreadable value makes a search incomplete, but not a listing", .long)
     func unreadable() async throws {
         let node = try SingleNodeFixture()
         _ = await node.run("set", "x", RawArgument(Self.xz))

@@ -1,7 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineSearch
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -9,7 +9,7 @@ import Testing
 
 /// Uses ripgrep as the oracle: with the same documents as files and the same flags, the output must
 /// be identical.
-@Suite("grep output matches ripgrep's", .enabled(if: Ripgrep.isInstalled))
+@Suite("grep output matches ripgrep's", .long, .enabled(if: Ripgrep.isInstalled))
 struct GrepPrinterTests {
     static let documents: [(key: String, text: [UInt8])] = [
         ("a.txt", Array("alpha foo\nbeta\ngamma foo foo\nx\ny\nz\nlast Foo and food\n".utf8)),

@@ -3,12 +3,13 @@ import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineServer
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
 @testable import grepvine
 
-@Suite("import and export")
+@Suite("import and export", .long)
 struct ImportExportTests {
     private let node: SingleNodeFixture
     private let directory: ImportDirectory
@@ -73,7 +74,7 @@ struct ImportExportTests {
         #expect(run.code == .success, "\(run.errors)")
         let keys: [Substring] = await node.run("keys").output.split(separator: "\n")
         #expect(keys.count == values.count)
-        try await withClient(ClientConfiguration(seeds: [node.server.address])) { [values] client in
+        try await withClient(node.clientConfiguration) { [values] client in
             var previous = Version.zero
             for (key, value) in zip(keys, values) {
                 let entry = try #require(try await client.get(Key(Array(key.utf8))))
@@ -119,7 +120,7 @@ struct ImportExportTests {
         let lines = splitter.nextBatch()
         let batch = ImportBatch(try #require(lines), options)
         for (timeout, expected) in [(Duration.seconds(600), 2), (.nanoseconds(1), 1)] {
-            var configuration = ClientConfiguration(seeds: [node.server.address])
+            var configuration = node.clientConfiguration
             configuration.timeout = timeout
             try await withClient(configuration) { client in
                 let sender = BatchSender(
@@ -166,7 +167,7 @@ struct ImportExportTests {
             (Array("large".utf8), .list, list), (Array("small".utf8), .list, Array("a\nb\n".utf8)),
         ]
         let expiry = WallTime(milliseconds: 4_000_000_000_123)
-        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+        try await withClient(node.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
                 try await client.set(
                     Key(key), value, contentType: type,
@@ -178,7 +179,7 @@ struct ImportExportTests {
         let other = try SingleNodeFixture()
         let run = await other.run("import", path)
         #expect(run.code == .success, "\(run.errors)")
-        try await withClient(ClientConfiguration(seeds: [other.server.address])) { client in
+        try await withClient(other.clientConfiguration) { client in
             for (index, (key, type, value)) in records.enumerated() {
                 let entry = try #require(try await client.get(Key(key)))
                 #expect(entry.value == value && entry.contentType == type)

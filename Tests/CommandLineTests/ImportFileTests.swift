@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -66,7 +67,7 @@ struct ImportFileTests {
         for size in 1...file.size { try checkParts(of: text, file, size: size) }
     }
 
-    @Test("lines may end at a block boundary or span a block")
+    @Test("lines may end at a block boundary or span a block", .long)
     func blocks() throws {
         let directory = try ImportDirectory()
         let block = ImportFile.blockSize

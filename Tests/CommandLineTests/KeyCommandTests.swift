@@ -2,6 +2,7 @@ import Foundation
 import GrepvineClient
 import GrepvineDistCore
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @testable import GrepvineServer
@@ -30,7 +31,7 @@ struct KeyCommandTests {
     func expiringFields() async throws {
         let node = try SingleNodeFixture()
         let time = Int64(Date().timeIntervalSince1970 * 1000) + 5_000_000
-        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+        try await withClient(node.clientConfiguration) { client in
             _ = try await client.set(
                 "h", Array("f\tv\t\(time)\n".utf8), contentType: .hash,
                 expiration: .at(WallTime(milliseconds: time)))
@@ -69,7 +70,7 @@ struct KeyCommandTests {
     @Test("del without --yes shows the first keys and counts the collections")
     func preview() async throws {
         let node = try SingleNodeFixture()
-        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+        try await withClient(node.clientConfiguration) { client in
             _ = try await client.set("h", Array("f\tv\n".utf8), contentType: .hash)
         }
         #expect(await node.run("set", "a", "").code == .success)
@@ -129,7 +130,7 @@ struct KeyCommandTests {
         #expect(await node.run("get", "k", "--timeout", "1d").output == "foo\n")
     }
 
-    @Test("load stops when the node is full and reports the reason and the unstored count")
+    @Test("load stops when the node is full and reports the reason and the unstored count", .long)
     func full() async throws {
         let node = try SingleNodeFixture {
             $0.node.limits.maxMemory = 16 << 20
@@ -157,7 +158,7 @@ struct KeyCommandTests {
         #expect(await node.run("status", "--json").output.hasPrefix("{\"healthy\":true,"))
     }
 
-    @Test("connecting to the wrong port reports the protocol found there, or no listener")
+    @Test("connecting to the wrong port reports the protocol found there, or no listener", .long)
     func wrongPort() async throws {
         let node = try SingleNodeFixture()
         for (port, protocolHint) in [

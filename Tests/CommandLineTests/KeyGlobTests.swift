@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineServer
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -27,7 +28,7 @@ struct KeyGlobTests {
         for key in keys { #expect(await node.run("set", RawArgument(key), "v").code == .success) }
     }
 
-    @Test("keys and grep select the same names as KEYS")
+    @Test("keys and grep select the same names as KEYS", .long)
     func selection() async throws {
         let node = try SingleNodeFixture()
         await Self.fill(node)

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -164,7 +165,7 @@ struct LoadTests {
                 + "19 of 20 documents were not stored")
     }
 
-    @Test("exit codes distinguish a missing path from a file that cannot be stored")
+    @Test("exit codes distinguish a missing path from a file that cannot be stored", .long)
     func exitCodes() async throws {
         let folder = try TemporaryFolder()
         try Data(repeating: 1, count: 11).write(to: folder.url.appending(path: "large"))

@@ -26,7 +26,7 @@ struct MCPSessionTests {
     @Test("the tools reach a node through the client")
     func tools() async throws {
         let node = try SingleNodeFixture()
-        try await withClient(ClientConfiguration(seeds: [node.server.address])) { client in
+        try await withClient(node.clientConfiguration) { client in
             let session = MCPStdioSession(MCPServer(allowsWrites: true), client, output: output)
             for (tool, arguments, expected) in [
                 ("write", #""key":"a/k","content":"one two""#, "Wrote a/k"),

@@ -38,7 +38,7 @@ struct MigrationTests {
     }
 
     private func entry(_ key: Key) async throws -> Entry? {
-        try await withClient(ClientConfiguration(seeds: [node.server.address])) {
+        try await withClient(node.clientConfiguration) {
             try await $0.get(key)
         }
     }

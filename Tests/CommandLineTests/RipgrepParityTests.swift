@@ -1,10 +1,10 @@
 import Foundation
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 /// Runs the grepvine binary and ripgrep on the same files with the same flags. The output,
 /// including colours, and the exit codes must be identical.
-@Suite("grep --files parity with ripgrep", .enabled(if: Ripgrep.isInstalled))
+@Suite("grep --files parity with ripgrep", .long, .enabled(if: Ripgrep.isInstalled))
 struct RipgrepParityTests {
     /// Flags that make ripgrep search the same files in the same order. They also disable memory
     /// mapping, which changes where NUL bytes are detected, and byte order mark detection.

@@ -1,3 +1,4 @@
+import GrepvineClient
 import GrepvineServer
 import GrepvineTransport
 
@@ -25,7 +26,15 @@ final class SingleNodeFixture {
         loop.join()
     }
 
+    /// The configuration of a client whose calls do not time out on a busy machine.
+    var clientConfiguration: ClientConfiguration {
+        var configuration = ClientConfiguration(seeds: [server.address])
+        (configuration.timeout, configuration.connectTimeout) = (.seconds(120), .seconds(120))
+        return configuration
+    }
+
     func run(_ argv: RawArgument...) async -> ToolRun {
-        await ToolRun(raw: argv + ["--server", "\(server.address)"])
+        await ToolRun(
+            raw: argv + ["--server", "\(server.address)"], variables: ["GREPVINE_TIMEOUT": "120s"])
     }
 }

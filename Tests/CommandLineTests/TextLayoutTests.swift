@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineReports
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -75,7 +76,8 @@ struct TextLayoutTests {
         ]
     }
 
-    @Test("every command fits, and shows every word of its wide output", arguments: Naming.all)
+    @Test(
+        "every command fits, and shows every word of its wide output", .long, arguments: Naming.all)
     func fits(_ naming: Naming) {
         for (text, wide) in zip(Self.outputs(naming, .standard), Self.outputs(naming, .wide)) {
             #expect(text.split(separator: "\n").allSatisfy { $0.count <= 80 }, "\(text)")

@@ -1,5 +1,6 @@
 import Foundation
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineTools
@@ -48,7 +49,7 @@ struct WatchTests {
         #expect(await node.run("watch", "--existing", "--limit=4", "--once").code == .success)
     }
 
-    @Test("a followed grep has the output and the exit codes of grep")
+    @Test("a followed grep has the output and the exit codes of grep", .long)
     func follow() async throws {
         let node = try SingleNodeFixture()
         _ = await node.run("set", "a", "hay\nneedle\nhay")

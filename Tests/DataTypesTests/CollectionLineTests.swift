@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -72,7 +73,7 @@ struct CollectionLineTests {
     }
 
     @Test(
-        "the fast path gives the same reply and value as the path that parses all elements",
+        "the fast path gives the same reply and value as the path that parses all elements", .long,
         arguments: [.list, .hash, .set, .sortedSet] as [ContentType])
     func equal(type: ContentType) {
         var generator = SeededGenerator(seed: 11)
@@ -112,7 +113,7 @@ struct CollectionLineTests {
     }
 
     @Test(
-        "a batch of edits to a large collection gives the same results as the parsed path",
+        "a batch of edits to a large collection gives the same results as the parsed path", .long,
         arguments: [.hash, .set, .sortedSet] as [ContentType])
     func edited(type: ContentType) {
         var generator = SeededGenerator(seed: 5)
@@ -140,7 +141,7 @@ struct CollectionLineTests {
     }
 
     @Test(
-        "a batch of edits applies options to every member, and counts each removal once",
+        "a batch of edits applies options to every member, and counts each removal once", .long,
         arguments: [
             (AtomicCommand("zadd", "xx", "ch", "2", "a", "2", "b"), 1),
             (AtomicCommand("zadd", "gt", "ch", "0", "a"), 0),

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -136,7 +137,7 @@ struct CollectionTests {
     private static let exhausted =
         "ERR The stream has exhausted the last possible ID, unable to add more items"
 
-    @Test("commands give the same results on a cached parsed value as on a re-encoded one")
+    @Test("commands give the same results on a cached parsed value as on a re-encoded one", .long)
     func together() {
         let names = [
             "hset hdel hincrby hget hgetall", "rpush lpush lpop lrem linsert lset ltrim lrange",

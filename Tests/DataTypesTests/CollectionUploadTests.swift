@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -67,7 +68,7 @@ struct CollectionUploadTests {
     }
 
     @Test(
-        "the parts replace the key by a collection with the same elements and expiry",
+        "the parts replace the key by a collection with the same elements and expiry", .long,
         arguments: ["rpush", "hset", "sadd", "zadd", "xadd"], [60, 700, 1 << 20])
     func roundTrip(_ name: String, partSize: Int) throws {
         let source = try Self.source(name)

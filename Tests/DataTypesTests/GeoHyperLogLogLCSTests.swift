@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -72,7 +73,7 @@ struct GeoHyperLogLogLCSTests {
         0x80, 0x42, 0xd7, 0x80, 0x42, 0x12, 0x8c, 0x40, 0xcf, 0x84, 0x43, 0x22,
     ]
 
-    @Test("a HyperLogLog uses Redis's encoding and estimates within 2.5 %")
+    @Test("a HyperLogLog uses Redis's encoding and estimates within 2.5 %", .long)
     func hyperLogLog() throws {
         var estimate = HyperLogLog()
         let isNew = (0..<10).map { estimate.add(Array("\($0)".utf8)) }

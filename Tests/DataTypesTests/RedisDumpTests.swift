@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -134,7 +135,7 @@ struct RedisDumpTests {
         #expect(RedisDump.encoded(StoredValue([], .stream)) == nil)
     }
 
-    @Test("a bad checksum or oversized value is rejected, and corrupt content never crashes")
+    @Test("a bad checksum or oversized value is rejected, and corrupt content never crashes", .long)
     func corruption() {
         var generator = SeededGenerator(seed: 3)
         for (dump, _) in Self.dumps {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -64,7 +65,7 @@ struct StreamDumpTests {
     }
 
     @Test(
-        "a truncated stream is rejected, and a corrupt one is rejected or consistent",
+        "a truncated stream is rejected, and a corrupt one is rejected or consistent", .long,
         arguments: [StreamPayloads.released, StreamPayloads.idempotent, StreamPayloads.wide])
     func corruption(_ payload: String) throws {
         func decode(_ content: [UInt8]) -> StoredValue? {

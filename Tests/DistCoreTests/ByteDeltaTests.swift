@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
@@ -18,7 +19,7 @@ struct ByteDeltaTests {
         Array(lines.map { $0 + "\n" }.joined().utf8)
     }
 
-    @Test("a delta restores any bytes from any base", arguments: [2, 3, 12] as [UInt8])
+    @Test("a delta restores any bytes from any base", .long, arguments: [2, 3, 12] as [UInt8])
     func roundTrip(alphabet: UInt8) throws {
         var random = SeededGenerator(seed: UInt64(alphabet))
         func bytes(atMost count: Int) -> [UInt8] {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("LOCAL_QUORUM")
@@ -48,7 +49,7 @@ struct LocalQuorumTests {
     }
 
     @Test(
-        "in a joint phase, the quorum is a local majority before and after the move (M2)",
+        "in a joint phase, the quorum is a local majority before and after the move (M2)", .long,
         arguments: [
             // From a to a: the destination never answers alone, and b is not affected.
             (0, 4, "a", 3), (0, 4, "b", 1),

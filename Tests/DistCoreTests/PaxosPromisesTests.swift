@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Paxos promises (C2)")
@@ -127,7 +128,7 @@ struct PaxosPromisesTests {
         #expect(Self.grant(6, to: &promises))
     }
 
-    @Test("a replica holds at most 262,144 promises (W6)")
+    @Test("a replica holds at most 262,144 promises (W6)", .long)
     func capacity() {
         var promises = PaxosPromises()
         for number in 0..<262_144 as Range<UInt64> {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 /// The number of partitions that each member of a topology owns.
@@ -53,7 +54,7 @@ func minDistinctLabels(_ topology: Topology, _ label: (Member) -> String) -> Int
 @Suite("Placement")
 struct PlacementTests {
     @Test(
-        "equal weights give equal shares of replicas and of first ownerships",
+        "equal weights give equal shares of replicas and of first ownerships", .long,
         arguments: [1, 2, 3, 4, 5, 7, 10, 16, 33, 64, 99, 100])
     func evenness(count: Int) {
         let topology = initialTopology((0..<count).map { member($0) })
@@ -66,7 +67,9 @@ struct PlacementTests {
         }
     }
 
-    @Test("growing and shrinking keeps shares even and moves the minimum (P1)", arguments: [2, 3])
+    @Test(
+        "growing and shrinking keeps shares even and moves the minimum (P1)", .long,
+        arguments: [2, 3])
     func growth(replicas: Int) {
         var topology = initialTopology([member(50)], replicas: replicas)
         var sizes = Array(2...30)
@@ -88,7 +91,8 @@ struct PlacementTests {
     }
 
     @Test(
-        "adding or removing one node moves only that node's share", arguments: [3, 10, 50, 100])
+        "adding or removing one node moves only that node's share", .long,
+        arguments: [3, 10, 50, 100])
     func singleNodeChange(count: Int) {
         let old = initialTopology((0..<count).map { member($0) })
         let grown = old.changing(members: (0...count).map { member($0) })

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Placement over zones and hosts")
@@ -28,7 +29,7 @@ struct PlacementZoneTests {
     }
 
     @Test(
-        "replicas are spread over as many hosts and zones as possible",
+        "replicas are spread over as many hosts and zones as possible", .long,
         arguments: 0..<25 as Range<UInt64>)
     func forming(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
@@ -39,7 +40,7 @@ struct PlacementZoneTests {
     }
 
     @Test(
-        "replicas stay spread over hosts and zones as members join and leave",
+        "replicas stay spread over hosts and zones as members join and leave", .long,
         arguments: 0..<12 as Range<UInt64>)
     func changing(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)

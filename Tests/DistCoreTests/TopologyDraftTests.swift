@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 /// A test case: a change of a cluster's size or replication factor, and its number of moves.
@@ -37,7 +38,7 @@ struct PlanCase: Sendable, CustomTestStringConvertible {
     }
 }
 
-@Suite("Plans that move partitions")
+@Suite("Plans that move partitions", .long)
 struct TopologyDraftTests {
     /// Returns the epochs of a plan, from `planned` to the first without a plan. The odd partitions
     /// start one epoch late, so that all phases of a move occur together.

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @Suite("Topology")
@@ -13,7 +14,7 @@ struct TopologyTests {
             ownerTable: table ?? initialTopology(members, replicas: replicas).owners.indexes)
     }
 
-    @Test("ownership lookups by member and by partition agree", arguments: [1, 2, 3, 5, 7])
+    @Test("ownership lookups by member and by partition agree", .long, arguments: [1, 2, 3, 5, 7])
     func ownership(replicas: Int) {
         let topology = initialTopology(Self.members, replicas: replicas)
         #expect(topology.ownersPerPartition == min(replicas, 5))

@@ -2,6 +2,7 @@ import Glibc
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -82,7 +83,7 @@ struct MessageTests {
     }
 
     @Test(
-        "a message with a corrupt byte is rejected or decodes consistently",
+        "a message with a corrupt byte is rejected or decodes consistently", .long,
         arguments: MessageKind.all)
     func corruption(_ kind: MessageKind) {
         for sample in kind.samples {
@@ -105,7 +106,7 @@ struct MessageTests {
     private static let rounds = getenv("GREPVINE_FUZZ").flatMap { Int(String(cString: $0)) } ?? 5000
 
     @Test(
-        "decoders survive random and corrupt input, and re-encoding is idempotent",
+        "decoders survive random and corrupt input, and re-encoding is idempotent", .long,
         arguments: MessageKind.all)
     func noise(_ kind: MessageKind) {
         var generator = SeededGenerator(seed: 7)

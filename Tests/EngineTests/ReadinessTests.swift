@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -109,7 +110,7 @@ struct ReadinessTests {
         #expect(test.node.replica.recoveringCount == 0)
     }
 
-    @Test("peer warnings are logged once a minute with a count of suppressed lines")
+    @Test("peer warnings are logged once a minute with a count of suppressed lines", .long)
     func limited() throws {
         let test = try Self.member(of: 3, bootEpoch: 7)
         test.node.effects = []

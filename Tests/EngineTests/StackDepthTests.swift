@@ -2,6 +2,7 @@ import CMsgpack
 import Glibc
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -93,7 +94,7 @@ struct StackDepthTests {
         init(_ run: @escaping (Pair) -> Void) { self.run = run }
     }
 
-    @Test("a broken connection fails all pending writes and reads")
+    @Test("a broken connection fails all pending writes and reads", .long)
     func brokenLink() throws {
         try onSmallStack { pair in
             for number in 0..<Self.count {
@@ -107,7 +108,7 @@ struct StackDepthTests {
         }
     }
 
-    @Test("one read repair completes all reads that wait for it", arguments: [true, false])
+    @Test("one read repair completes all reads that wait for it", .long, arguments: [true, false])
     func sharedRepair(isDone: Bool) throws {
         try onSmallStack { pair in
             let record = Record(

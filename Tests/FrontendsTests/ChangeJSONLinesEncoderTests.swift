@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineReports
@@ -63,7 +64,7 @@ struct ChangeJSONLinesEncoderTests {
     }
 
     @Test(
-        "a large value is written in bounded steps, which split no character",
+        "a large value is written in bounded steps, which split no character", .long,
         arguments: [Array("a\u{2028}é\u{1}".utf8), [0xff, 1]])
     func largeValue(unit: [UInt8]) {
         let value = Array([[UInt8]](repeating: unit, count: 400_000 / unit.count).joined())

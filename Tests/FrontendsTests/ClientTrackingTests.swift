@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -63,7 +64,9 @@ struct ClientTrackingTests {
         ["SET k 1", "EVAL return(redis.call('get',KEYS[1])) 1 k", "SET k 2"],
     ]
 
-    @Test("a read is invalidated once, by the next change of its key", arguments: reads, [2, 3])
+    @Test(
+        "a read is invalidated once, by the next change of its key", .long, arguments: reads,
+        [2, 3])
     func read(_ commands: [String], owners: Int) {
         let cluster = ThreeNodeCluster.tracking(owners: owners)
         #expect(cluster.change(commands[0]) + cluster.wait(.milliseconds(50)) == "")
@@ -117,7 +120,7 @@ struct ClientTrackingTests {
         #expect(optOut.send("CLIENT CACHING YES").hasPrefix("-ERR"))
     }
 
-    @Test("BCAST announces each change under a prefix once", arguments: [2, 3])
+    @Test("BCAST announces each change under a prefix once", .long, arguments: [2, 3])
     func broadcast(owners: Int) {
         let cluster = ThreeNodeCluster.tracking("BCAST PREFIX a: PREFIX b:", owners: owners)
         #expect(cluster.change("SET a:1 1") == push("a:1") && cluster.change("SET c:1 1") == "")
@@ -128,7 +131,7 @@ struct ClientTrackingTests {
         #expect(cluster.wait(.milliseconds(1200)) == pushAll)
     }
 
-    @Test("BCAST in cluster mode announces a change once, also for another master's key")
+    @Test("BCAST in cluster mode announces a change once, also for another master's key", .long)
     func broadcastInClusterMode() {
         let cluster = ThreeNodeCluster(owners: 2) { $0.respMode = .cluster }
         cluster.send("HELLO 3")
@@ -137,7 +140,8 @@ struct ClientTrackingTests {
         #expect(cluster.wait(.milliseconds(1200)) == "")
     }
 
-    @Test("BCAST waits for a quorum of reports, but does not count one from another topology")
+    @Test(
+        "BCAST waits for a quorum of reports, but does not count one from another topology", .long)
     func broadcastQuorum() {
         let cluster = ThreeNodeCluster.tracking("BCAST")
         func report(_ key: Key, from index: Int) -> String {
@@ -187,7 +191,7 @@ struct ClientTrackingTests {
         #expect(cluster.send("CLIENT TRACKINGINFO").contains("broken_redirect"))
     }
 
-    @Test("a blocked client receives invalidations, and a long reply is not interrupted")
+    @Test("a blocked client receives invalidations, and a long reply is not interrupted", .long)
     func replyBoundaries() {
         let cluster = ThreeNodeCluster.tracking()
         cluster.send("GET k; BLPOP list 0")

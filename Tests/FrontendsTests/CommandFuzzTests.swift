@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -7,7 +8,7 @@ import Testing
 @testable import NodeTestSupport
 
 /// Sends every command with random arguments drawn from common keywords and boundary values.
-@Suite("Commands with random arguments")
+@Suite("Commands with random arguments", .long)
 struct CommandFuzzTests {
     private static let arguments =
         """

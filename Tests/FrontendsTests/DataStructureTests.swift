@@ -2,11 +2,12 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineReplication
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineFrontends
 
-@Suite("Partition set")
+@Suite("Partition set", .long)
 struct PartitionSetTests {
     @Test("PartitionSet behaves like Set and lists its elements in ascending order")
     func model() {
@@ -40,7 +41,7 @@ struct PartitionSetTests {
 
 @Suite("Timer wheel")
 struct TimerWheelTests {
-    @Test("each timer fires exactly once, never early and at most two ticks late")
+    @Test("each timer fires exactly once, never early and at most two ticks late", .long)
     func due() {
         var generator = SeededGenerator(seed: 2)
         let start = Instant(nanoseconds: 123_456_789)

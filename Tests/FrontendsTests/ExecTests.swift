@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import NodeTestSupport
@@ -16,7 +17,7 @@ struct ExecTests {
         return client.complete(["EXEC"]).replacing("\r\n", with: " ")
     }
 
-    @Test("a listing that exceeds its limit fails the block instead of returning a part")
+    @Test("a listing that exceeds its limit fails the block instead of returning a part", .long)
     func oversizedListing() {
         let padding = String(repeating: "k", count: 60_000)
         for number in 0..<600 { _ = client.complete(["SET", "\(number)" + padding, "v"]) }
@@ -77,7 +78,7 @@ struct ExecTests {
     }
 
     @Test(
-        "many commands on two collections give the same replies in a block as on their own",
+        "many commands on two collections give the same replies in a block as on their own", .long,
         arguments: [
             ("RPUSH", "", "LRANGE b 0 -1"), ("SADD", "", "SCARD b"), ("HSET", "v", "HLEN b"),
             ("ZADD", "", "ZRANGE b 0 -1"),

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import NodeTestSupport
 
-@Suite("Forged cursors and session tokens")
+@Suite("Forged cursors and session tokens", .long)
 struct ForgedCursorTests {
     @Test("a node keeps serving after extreme numbers in every field")
     func extremes() {

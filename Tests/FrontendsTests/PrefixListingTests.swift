@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineScan
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -10,7 +11,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("KEYS and SCAN with a prefix")
+@Suite("KEYS and SCAN with a prefix", .long)
 struct PrefixListingTests {
     private static let names = (0..<20_000).map { "t\($0 % 10):\($0)" }
 

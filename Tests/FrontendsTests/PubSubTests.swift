@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -38,7 +39,7 @@ struct PubSubTests {
     }
 
     @Test(
-        "a message is sent only after the write before it has completed",
+        "a message is sent only after the write before it has completed", .long,
         arguments: ["SET k v", "HSET k f v", "DEL k"], ["PUBLISH", "SPUBLISH", "\r\nPUBLISH"])
     func followsWrite(_ write: String, _ publish: String) {
         let cluster = ThreeNodeCluster()

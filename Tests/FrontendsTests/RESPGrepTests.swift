@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineFrontends
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("The GREP command")
+@Suite("The GREP command", .long)
 struct RESPGrepTests {
     static func client() -> TestRedisClient {
         let client = TestRedisClient(TestNode())

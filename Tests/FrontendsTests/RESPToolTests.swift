@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -109,7 +110,7 @@ struct RESPToolTests {
         #expect(client.call("INFO", "stats").contains("keyspace_misses:0\r\n"))
     }
 
-    @Test("RANDOMKEY is roughly uniform over a few keys")
+    @Test("RANDOMKEY is roughly uniform over a few keys", .long)
     func randomKeys() {
         let client = TestRedisClient(TestNode())
         for number in 0..<8 { _ = client.complete(["SET", "key:\(number)", "1"]) }

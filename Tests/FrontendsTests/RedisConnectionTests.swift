@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineFrontends
@@ -8,7 +9,7 @@ import Testing
 
 @Suite("The Redis front end")
 struct RedisConnectionTests {
-    @Test("every command rejects a wrong number of arguments")
+    @Test("every command rejects a wrong number of arguments", .long)
     func arity() {
         for spec in RESPCommandSpec.table {
             let minCount = abs(spec.arity)
@@ -113,7 +114,7 @@ struct RedisConnectionTests {
         return bytes + Array("QUIT\r\n".utf8) + TestRedisClient.command(["PING"])
     }()
 
-    @Test("a pipeline gives the same output when split at any byte")
+    @Test("a pipeline gives the same output when split at any byte", .long)
     func splits() {
         let unsplit = TestRedisClient(TestNode()).send(Self.pipeline)
         #expect(unsplit.hasPrefix("+OK\r\n") && unsplit.hasSuffix("+OK\r\n"))

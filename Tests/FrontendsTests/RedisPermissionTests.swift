@@ -2,6 +2,7 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -42,7 +43,7 @@ struct RedisPermissionTests {
     }
 
     @Test(
-        "a command needs the right access to each key, database and channel that it reaches",
+        "a command needs the right access to each key, database and channel that it reaches", .long,
         arguments: [
             ("%W~a*", "SET a 1", "SET a 1 GET"), ("%W~a*", "LPUSH a 1", "INCR a"),
             ("%W~a*", "EXISTS a", "GET a"), ("%R~a*", "BITFIELD a GET u8 0", "GETDEL a"),

@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineFrontends
 @testable import NodeTestSupport
 
-@Suite("What a restricted Redis client can list, count and grep")
+@Suite("What a restricted Redis client can list, count and grep", .long)
 struct ScopedListingTests {
     private static let own = ["team/1", "team/2", "team/{x}3", "team/{x}4"]
     /// Includes keys in the same slots as the user's, and one of the same name in another database.

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineDataTypes
@@ -7,7 +8,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Large requests wait for the memory budget (W6)")
+@Suite("Large requests wait for the memory budget (W6)", .long)
 struct WaitingRequestTests {
     private static let unread = MemoryHolder(.replies, session: 999)
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 #if canImport(Glibc)
@@ -96,7 +97,7 @@ struct CodecTests {
         }
     }
 
-    @Test("every single corrupted byte is detected", arguments: corpus)
+    @Test("every single corrupted byte is detected", .long, arguments: corpus)
     func corruption(_ datagram: GossipDatagram) {
         let wrapped = Self.envelope.wrap(Self.body(datagram))
         var node = Self.node()
@@ -177,7 +178,7 @@ struct CodecTests {
         return unsafe Int(String(cString: text)) ?? 5_000
     }
 
-    @Test("fuzzed datagrams with valid checksums cause no crash or unbounded growth")
+    @Test("fuzzed datagrams with valid checksums cause no crash or unbounded growth", .long)
     func fuzz() {
         var generator = SeededGenerator(seed: 99)
         var node = Self.node()
@@ -226,7 +227,7 @@ struct CodecTests {
         #expect(GossipStreamMessage((bytes + [0])[...]) == nil)
     }
 
-    @Test("fuzzed stream messages cause no crash or unbounded growth")
+    @Test("fuzzed stream messages cause no crash or unbounded growth", .long)
     func streamFuzz() {
         var generator = SeededGenerator(seed: 7)
         var node = Self.node()

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 @Suite("Failure detection")
@@ -33,7 +34,7 @@ struct FailureTests {
             hasBrokenConnections: false, bound: .seconds(12)),
     ]
 
-    @Test("every survivor declares a crashed node dead within the bound", arguments: crashes)
+    @Test("every survivor declares a crashed node dead within the bound", .long, arguments: crashes)
     func crashIsDetected(_ crash: CrashCase) throws {
         var times: [Duration] = []
         for seed in 0..<10 {
@@ -94,7 +95,7 @@ struct FailureTests {
         #expect(network.agree([0, 1, 2, 3]))
     }
 
-    @Test("no member is declared dead at 10 % packet loss")
+    @Test("no member is declared dead at 10 % packet loss", .long)
     func lossyNetwork() {
         var network = TestNetwork(seed: 10)
         network.form(5)
@@ -107,7 +108,7 @@ struct FailureTests {
     }
 
     @Test(
-        "a paused node is suspected, refutes on resuming, and suspects no other member",
+        "a paused node is suspected, refutes on resuming, and suspects no other member", .long,
         arguments: 0..<10)
     func shortPause(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -127,7 +128,9 @@ struct FailureTests {
         #expect(network.agree([0, 1, 2, 3, 4]))
     }
 
-    @Test("a node that was declared dead while paused rejoins automatically", arguments: 0..<10)
+    @Test(
+        "a node that was declared dead while paused rejoins automatically", .long, arguments: 0..<10
+    )
     func longPause(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.form(3)
@@ -170,7 +173,9 @@ struct FailureTests {
         for index in 0..<5 { #expect(network.eventKinds(about: 5, at: index) == [.left]) }
     }
 
-    @Test("two survivors of five confirm each other's suspicions well before the maximum timeout")
+    @Test(
+        "two survivors of five confirm each other's suspicions well before the maximum timeout",
+        .long)
     func majorityCrashes() {
         for seed in 0..<200 {
             var network = TestNetwork(seed: UInt64(seed))

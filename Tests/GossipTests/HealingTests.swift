@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 @Suite("Automatic recovery of membership")
@@ -43,7 +44,7 @@ struct HealingTests {
     }
 
     @Test(
-        "two halves that start during a network partition merge after it heals (S3)",
+        "two halves that start during a network partition merge after it heals (S3)", .long,
         arguments: 0..<8)
     func bootedApart(_ seed: Int) {
         let count = 4 + seed

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 @Suite("Joining")
@@ -16,7 +17,7 @@ struct JoinTests {
         #expect((time != nil) == (links.count >= 2), "seeds \(named)")
     }
 
-    @Test("packet loss only delays joining", arguments: 0..<20)
+    @Test("packet loss only delays joining", .long, arguments: 0..<20)
     func joinUnderLoss(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.faults = .init(loss: 0.2, duplication: 0.1, delay: 100_000...80_000_000)
@@ -26,7 +27,7 @@ struct JoinTests {
         #expect(network.run(until: .seconds(15)) { $0.agree([0, 1, 2, 3, 4]) } != nil)
     }
 
-    @Test("64 nodes with one seed know each other within ten seconds", arguments: [1, 2, 3])
+    @Test("64 nodes with one seed know each other within ten seconds", .long, arguments: [1, 2, 3])
     func many(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         for index in 0..<64 { network.start(index, seeds: [0]) }

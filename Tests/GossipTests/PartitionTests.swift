@@ -1,8 +1,9 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
-@Suite("Network partitions")
+@Suite("Network partitions", .long)
 struct PartitionTests {
     @Test("halves partitioned for a minute converge within 30 s of healing (S3)", arguments: 0..<24)
     func halves(_ seed: Int) {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineGossip
@@ -101,7 +102,7 @@ struct RestartTests {
     }
 
     @Test(
-        "with a duplicate node ID, both processes are notified and the newer yields (S1)",
+        "with a duplicate node ID, both processes are notified and the newer yields (S1)", .long,
         arguments: 0..<20)
     func duplicateID(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -161,7 +162,7 @@ struct RestartTests {
     }
 
     @Test(
-        "a node that was replaced during a network partition yields to its replacement",
+        "a node that was replaced during a network partition yields to its replacement", .long,
         arguments: 0..<20)
     func replacedWhileCutOff(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -178,7 +179,7 @@ struct RestartTests {
     }
 
     @Test(
-        "a duplicate that never reached a peer yields to one that did, whatever its uptime",
+        "a duplicate that never reached a peer yields to one that did, whatever its uptime", .long,
         arguments: 0..<20)
     func lonelyRival(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -209,7 +210,7 @@ struct RestartTests {
     }
 
     @Test(
-        "of two new nodes with one ID the earlier stays, even if boot epochs are raised",
+        "of two new nodes with one ID the earlier stays, even if boot epochs are raised", .long,
         arguments: 0..<20)
     func twoNewcomers(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
@@ -224,7 +225,7 @@ struct RestartTests {
     }
 
     @Test(
-        "after a mass restart no previous boot stays alive, despite delayed datagrams",
+        "after a mass restart no previous boot stays alive, despite delayed datagrams", .long,
         arguments: 0..<4)
     func massRestart(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))

@@ -1,11 +1,13 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 @Suite("Steady state and dissemination")
 struct SteadyStateTests {
     @Test(
-        "a healthy cluster sends only probes, and its state does not change", arguments: [3, 9, 24])
+        "a healthy cluster sends only probes, and its state does not change", .long,
+        arguments: [3, 9, 24])
     func silence(_ count: Int) {
         var network = TestNetwork(seed: UInt64(count))
         network.form(count)
@@ -27,7 +29,8 @@ struct SteadyStateTests {
         }
     }
 
-    @Test("a metadata change reaches all members in O(log n) rounds", arguments: [3, 10, 64])
+    @Test(
+        "a metadata change reaches all members in O(log n) rounds", .long, arguments: [3, 10, 64])
     func metadata(_ count: Int) {
         var network = TestNetwork(seed: UInt64(count))
         network.form(count)
@@ -51,7 +54,7 @@ struct SteadyStateTests {
         #expect(network.nodes[0]?.member(TestNetwork.id(count - 1))?.incarnation == 0)
     }
 
-    @Test("metadata arrives even when most gossip is lost", arguments: 0..<10)
+    @Test("metadata arrives even when most gossip is lost", .long, arguments: 0..<10)
     func metadataUnderLoss(_ seed: Int) {
         var network = TestNetwork(seed: UInt64(seed))
         network.form(6)
@@ -102,7 +105,7 @@ struct SteadyStateTests {
         #expect(digests.contains(network.nodes[0]?.viewDigest ?? 0) == false)
     }
 
-    @Test("the same seed gives the same trace, and a different seed a different one")
+    @Test("the same seed gives the same trace, and a different seed a different one", .long)
     func determinism() {
         func trace(_ seed: UInt64) -> UInt64 {
             var network = TestNetwork(seed: seed)

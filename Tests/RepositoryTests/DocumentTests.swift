@@ -1,4 +1,5 @@
 import Foundation
+import TestSupport
 import Testing
 
 @Suite("Documentation consistency")
@@ -83,7 +84,7 @@ struct DocumentTests {
         #expect(unknown == [])
     }
 
-    @Test("every grepvine flag in a document is a declared setting")
+    @Test("every grepvine flag in a document is a declared setting", .long)
     func flagsExist() {
         let declared = Set(
             Repository.swiftFiles.filter {
@@ -101,7 +102,7 @@ struct DocumentTests {
         #expect(unknown == [])
     }
 
-    @Test("every config file setting is documented in docs/operations/operating.md")
+    @Test("every config file setting is documented in docs/operations/operating.md", .long)
     func settingsAreExplained() throws {
         let rows = try Self.page("docs/operations/operating.md").rows.map(\.cells)
         let explained = Set(rows.compactMap(\.first).map(Self.normalised))

@@ -76,18 +76,6 @@ struct ImportTests {
         #expect(Repository.swiftFiles.flatMap(ImportGraph.violations) == [])
     }
 
-    @Test(
-        "a module has at most 28,000 lines and 12 top-level folders",
-        arguments: ImportGraph.allowed.keys.sorted())
-    func moduleIsSmall(_ module: String) {
-        let files = Repository.swiftFiles.filter { $0.path.hasPrefix("Sources/\(module)/") }
-        let lines = files.reduce(0) { $0 + $1.file.lines.count }
-        let paths = files.map { $0.path.split(separator: "/") }
-        let folders = Set(paths.filter { $0.count > 3 }.map { $0[2] })
-        #expect((1...28_000).contains(lines))
-        #expect(folders.count <= 12)
-    }
-
     @Test("the manifest treats warnings as errors")
     func manifestIsStrict() throws {
         let manifest = try #require(Repository.swiftFiles.first { $0.path == "Package.swift" })

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @Suite("Rules have names, sources and tests")
@@ -49,7 +50,7 @@ struct RuleTests {
         }
     }
 
-    @Test("every rule cited in a source or test file is in docs/internals/rules.md")
+    @Test("every rule cited in a source or test file is in docs/internals/rules.md", .long)
     func namesAreKnown() throws {
         let known = Set(try Self.rules().flatMap(\.names))
         let unknown = Repository.swiftFiles.flatMap { file in

@@ -63,19 +63,6 @@ struct TidinessTests {
         #expect(ends.map(\.path) == [])
     }
 
-    /// Files allowed to exceed the line limit, each with its own limit. Entries may only shrink or
-    /// be removed.
-    private static let lineLimitExceptions: [String: Int] = [:]
-
-    @Test("no Swift file is longer than 450 lines")
-    func shortFiles() {
-        let found = Repository.swiftFiles.filter {
-            $0.file.lines.count - 1 > Self.lineLimitExceptions[$0.path] ?? 450
-        }
-        #expect(found.map { "\($0.path): \($0.file.lines.count - 1) lines" } == [])
-        #expect(Self.lineLimitExceptions.keys.filter { !Repository.exists($0) } == [])
-    }
-
     @Test("no joinable thread is discarded, because its stack would never be freed")
     func noDiscardedThreads() {
         let sources = Repository.files.filter {

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineScan
@@ -74,7 +75,7 @@ struct ChangeMatchTests {
     }
 
     @Test(
-        "for every option, also when searches are interrupted and followers leave",
+        "for every option, also when searches are interrupted and followers leave", .long,
         arguments: [(1, 0), (2, 0), (3, 400), (4, 20_000)] as [(UInt64, Int)])
     func differential(_ seed: UInt64, _ clockStep: Int) throws {
         var random = SeededGenerator(seed: seed)

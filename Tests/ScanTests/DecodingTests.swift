@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import NodeTestSupport
@@ -56,7 +57,7 @@ struct DecodingTests {
     }
 
     @Test(
-        "encoded values give the hits of the same values stored plainly",
+        "encoded values give the hits of the same values stored plainly", .long,
         arguments: ValueEncoding.allCases)
     func equalsPlain(_ encoding: ValueEncoding) throws {
         var random = SeededGenerator(seed: 54)
@@ -199,7 +200,7 @@ struct DecodingTests {
         #expect(hit?.lines.first?.matches == [1..<4])
     }
 
-    @Test("an unreadable value is reported and listed, but not selected for lacking a match")
+    @Test("an unreadable value is reported and listed, but not selected for lacking a match", .long)
     func unreadable() throws {
         let formats: [ValueEncoding] = [
             .zlib, .gzip, .zstd, .lz4Frame, .glide, .rails, .base64OfZlib,
@@ -225,7 +226,7 @@ struct DecodingTests {
         #expect(try Self.hit("Dear", in: values[1])?.encodings == [.gzip, .damaged])
     }
 
-    @Test("a million random values and tokens are all readable")
+    @Test("a million random values and tokens are all readable", .long)
     func chance() {
         var random = SeededGenerator(seed: 54)
         var pool = [UInt64](repeating: 0, count: 1 << 17)

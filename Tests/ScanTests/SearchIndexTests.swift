@@ -2,11 +2,12 @@ import Foundation
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import NodeTestSupport
 
-@Suite("Indexed search matches unindexed search")
+@Suite("Indexed search matches unindexed search", .long)
 struct SearchIndexTests {
     private static let parts = [
         "needle", "hay", "stack", "Foo", "foo", "bar", "é", "É", "привет", "ПРИВЕТ", "ſ", "K",

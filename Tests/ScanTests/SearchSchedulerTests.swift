@@ -1,11 +1,12 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineScan
 @testable import NodeTestSupport
 
-@Suite("Identical searches share one scan")
+@Suite("Identical searches share one scan", .long)
 struct SearchSchedulerTests {
     private let fixture = SearchFixture(segmentSize: 1 << 14)
     private static let now = Instant(nanoseconds: 1_000_000_000)

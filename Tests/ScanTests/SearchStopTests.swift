@@ -1,11 +1,13 @@
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineScan
 @testable import NodeTestSupport
 
+@Suite(.long)
 struct SearchStopTests {
     private static let snapshot: [SegmentSnapshot] = {
         let fixture = SearchFixture(segmentSize: 4 << 20, blockSize: 8192)

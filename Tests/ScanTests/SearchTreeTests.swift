@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineScan
@@ -9,7 +10,7 @@ import Testing
 
 /// Runs two hundred patterns over real files: by default the system's licences and this package's
 /// sources. Set `GREPVINE_TREE` to use a larger directory.
-@Suite("Indexed and unindexed search agree on real files")
+@Suite("Indexed and unindexed search agree on real files", .long)
 struct SearchTreeTests {
     private static let fixed = [
         "return", "static", "the", "license", "LICENSE", "warranty", "Copyright",

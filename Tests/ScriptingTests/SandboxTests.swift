@@ -1,4 +1,5 @@
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @testable import NodeTestSupport
@@ -69,7 +70,7 @@ struct SandboxTests {
         #expect(run(script) == "$6\r\nsecond\r\n")
     }
 
-    @Test("the memory limit stays in force when the arguments alone exceed it")
+    @Test("the memory limit stays in force when the arguments alone exceed it", .long)
     func memoryLimit() {
         let arguments = (0..<5).map { String(repeating: "\($0)", count: 7 << 20) }
         let reply = client.complete(["EVAL", "return {}", "0"] + arguments)

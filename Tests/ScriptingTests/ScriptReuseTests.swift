@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -36,7 +37,7 @@ struct ScriptReuseTests {
     }
 
     @Test(
-        "a script with declared keys runs once in the cluster",
+        "a script with declared keys runs once in the cluster", .long,
         arguments: [
             ["return redis.call('incr', KEYS[1])", "1", "n"],
             ["return redis.call('exists', KEYS[1]) + 1", "1", "n"],

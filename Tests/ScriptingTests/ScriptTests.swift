@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
@@ -161,7 +162,7 @@ struct ScriptTests {
     }
 
     @Test(
-        "a failing or runaway script terminates and changes nothing",
+        "a failing or runaway script terminates and changes nothing", .long,
         arguments: [
             "redis.call('set', KEYS[1], 'x') error('stop')", "while true do end",
             "while true do pcall(function() while true do end end) end",
@@ -220,7 +221,7 @@ struct ScriptTests {
         #expect(client.call("EVAL", text, "0") == ":3\r\n")
     }
 
-    @Test("a script with thousands of undeclared keys needs only a few reruns")
+    @Test("a script with thousands of undeclared keys needs only a few reruns", .long)
     func manyKeys() {
         _ = client.call("SET", "n1", "5")
         let text = """
@@ -266,7 +267,7 @@ struct ScriptTests {
         #expect(client.call("EXISTS", "a", "b") == ":0\r\n")
     }
 
-    @Test("SCAN in a script returns 1,000 keys per call and a cursor")
+    @Test("SCAN in a script returns 1,000 keys per call and a cursor", .long)
     func scans() {
         for start in stride(from: 0, to: 2500, by: 500) {
             let pairs = (start..<start + 500).flatMap { ["job:\($0)", "x"] }

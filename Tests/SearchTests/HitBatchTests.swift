@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -37,7 +38,7 @@ struct HitBatchTests {
     }
 
     @Test(
-        "concatenated batches equal the result of an unbatched search", arguments: 0..<8)
+        "concatenated batches equal the result of an unbatched search", .long, arguments: 0..<8)
     func joined(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 31 &+ 7)
         for binary in [GrepQuery.BinaryMode.text, .skip, .report, .splitAtNUL] {

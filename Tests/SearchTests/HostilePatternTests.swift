@@ -1,10 +1,12 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
 
 /// Tests patterns that are pathological for other regex engines. The bounds apply to counted work,
 /// never to elapsed time.
+@Suite(.long)
 struct HostilePatternTests {
     static let oversized: [String] = [
         "((a{0,100}){0,100}){0,100}",

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineDocuments
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -81,7 +82,7 @@ struct JSONFilterTests {
     }
 
     @Test(
-        "a filter agrees with a tree, and accepts no document without its required strings",
+        "a filter agrees with a tree, and accepts no document without its required strings", .long,
         arguments: 0..<4)
     func agreesWithTree(seed: UInt64) throws {
         var generator = Generator(random: SeededGenerator(seed: seed))

@@ -1,5 +1,6 @@
 import Glibc
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -16,7 +17,7 @@ struct PrefilterTests {
         #"{"id":\#($0),"QUEUE":"\#($0 % 50 == 7 ? "late" : "paid")","sum":\#($0 * 37 % 1000)}"#
     }
 
-    @Test("a scan finds the same offset as a comparison at every offset", arguments: 0..<4)
+    @Test("a scan finds the same offset as a comparison at every offset", .long, arguments: 0..<4)
     func agreesWithComparison(seed: UInt64) {
         var random = SeededGenerator(seed: seed)
         func number(_ range: ClosedRange<Int>) -> Int { Int.random(in: range, using: &random) }

@@ -1,10 +1,12 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
 
 /// Tests random patterns on random documents. Both use a small alphabet, so that matches are
 /// likely.
+@Suite(.long)
 struct RandomPatternTests {
     @Test("the DFA, NFA simulation, prefilter and lanes agree on random patterns", arguments: 0..<8)
     func enginesAgree(seed: Int) throws {

@@ -1,5 +1,5 @@
 import Foundation
-import ProcessTestSupport
+import TestSupport
 
 /// Runs ripgrep over documents in a temporary folder.
 final class RipgrepOracle {

@@ -1,10 +1,11 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
 
 /// Compares search results with ripgrep's. The tests are skipped if ripgrep is not installed.
-@Suite(.enabled(if: RipgrepOracle.isInstalled, "ripgrep is not installed"))
+@Suite(.long, .enabled(if: RipgrepOracle.isInstalled, "ripgrep is not installed"))
 struct RipgrepTests {
     static let patterns = [
         "foo", "four four", "привет", "out of memory", "é", "straße", "kelvin", "ss", "σ", "ǆ", "k",

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -75,7 +76,7 @@ struct ScanTests {
     }
 
     @Test(
-        "a large document gives the same result as matching line by line",
+        "a large document gives the same result as matching line by line", .long,
         arguments: [
             "[a-z]{3}[0-9]{2}[a-z]", "foo|bar|baz|quux|corge", "\\w+ing\\b", "^[A-Z]", "[0-9]$",
             "e", "", "^$", "(a|b)*c.d", "[0-9]{3}-[0-9]{4}", "[a-q][^u-z]{13}x",
@@ -131,7 +132,7 @@ struct ScanTests {
         #expect(!found.isEmpty)
     }
 
-    @Test("Unicode scripts, categories and properties are found by name")
+    @Test("Unicode scripts, categories and properties are found by name", .long)
     func unicodeNames() throws {
         let sets: [(String, Unicode.Scalar, Bool)] = [
             ("Greek", "λ", true), ("Grek", "λ", true), ("script=Han", "漢", true),

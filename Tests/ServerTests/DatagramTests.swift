@@ -20,7 +20,7 @@ private let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
         sender.flush()
         var received: [[UInt8]] = []
         while received.count < 70 {
-            try #require(try poller.wait(timeout: .seconds(5)) > 0, "\(received.count) arrived")
+            try #require(try poller.wait(timeout: .seconds(120)) > 0, "\(received.count) arrived")
             _ = try receiver.receive { bytes, peer in
                 #expect(peer == sender.local)
                 received.append(Array(bytes))
@@ -42,12 +42,12 @@ private let hasIPv6 = (try? Listener(Address(host: "::1", port: 0))) != nil
         try poller.add(any.descriptor, token: 2, interest: .read)
         any.send([1], to: four.local)
         any.flush()
-        #expect(try poller.wait(timeout: .seconds(5)) == 1)
+        #expect(try poller.wait(timeout: .seconds(120)) == 1)
         var from: SocketAddress?
         #expect(try four.receive { _, peer in from = peer } == 1)
         four.send([2], to: try #require(from))
         four.flush()
-        #expect(try poller.wait(timeout: .seconds(5)) == 1)
+        #expect(try poller.wait(timeout: .seconds(120)) == 1)
         #expect(try any.receive { _, peer in from = peer } == 1)
         #expect(from == four.local)
     }

@@ -112,7 +112,10 @@ struct EmbeddingTests {
         var configuration = Self.configuration
         configuration.hooks.metrics = recorder
         try await withServer(configuration) { server in
-            let client = try server.makeClient()
+            let client = try server.makeClient {
+                ($0.timeout, $0.connectTimeout) = (.seconds(120), .seconds(120))
+                ($0.ownerTimeout, $0.hedgesReads) = (.seconds(120), false)
+            }
             try await client.set("k", "v")
             for key in ["k", "k", "absent"] { _ = try await client.get(key) }
             let metrics = try await server.metrics()

@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineServer
@@ -78,7 +79,7 @@ struct RecordFileTests {
         }
     }
 
-    @Test("a truncated or corrupt file never crashes the reader or yields a wrong record")
+    @Test("a truncated or corrupt file never crashes the reader or yields a wrong record", .long)
     func damage() throws {
         try Self.withDirectory { directory in
             var writer = try BackupWriter(directory + "/new")

@@ -7,7 +7,7 @@ import Testing
 @Suite("The pool of search threads")
 struct SearchPoolTests {
     private func waitUntil(_ condition: () -> Bool) -> Bool {
-        let deadline = ContinuousClock.now + .seconds(20)
+        let deadline = ContinuousClock.now + .seconds(120)
         while !condition(), ContinuousClock.now < deadline { usleep(100) }
         return condition()
     }

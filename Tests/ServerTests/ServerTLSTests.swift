@@ -15,7 +15,7 @@ private final class RawClient {
         poller = try Poller()
         connection = try Connection(to: address)
         try poller.add(connection.descriptor, token: 0, interest: .write)
-        _ = try poller.wait(timeout: .seconds(10))
+        _ = try poller.wait(timeout: .seconds(120))
         try connection.finishConnecting()
         try poller.modify(connection.descriptor, token: 0, interest: .read)
         if let files { connection.startTLS(try TLSContext(files), host: "127.0.0.1") }
@@ -27,7 +27,7 @@ private final class RawClient {
         connection.output.append(text: text)
         while connection.input.isEmpty {
             _ = connection.flush()
-            try #require(try poller.wait(timeout: .seconds(10)) > 0, "no reply for ten seconds")
+            try #require(try poller.wait(timeout: .seconds(120)) > 0, "no reply for two minutes")
             switch connection.fill() {
             case .read, .wouldBlock: continue
             case .closed, .failed, .full: return ""
@@ -68,11 +68,11 @@ final class ServerTLSTests {
     }
 
     private func eventually(_ condition: () throws -> Bool) async throws {
-        for _ in 0..<400 {
+        for _ in 0..<2400 {
             if try condition() { return }
             try await Task.sleep(for: .milliseconds(50))
         }
-        Issue.record("the condition did not hold within 20 seconds")
+        Issue.record("the condition did not hold within 120 seconds")
     }
 
     @Test("plaintext is refused on every port with an error in its protocol, and has no effect")

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineSimulation
 
 /// Atomic commands on one key while nodes and links fail and recover.
-@Suite("Atomic command scenarios")
+@Suite("Atomic command scenarios", .long)
 struct AtomicCommandScenarioTests {
     private static func exchange(_ number: UInt8) -> HistoryChecker.Kind { .exchange([number]) }
 

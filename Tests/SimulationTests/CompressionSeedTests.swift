@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 @testable import GrepvineStorage
 
-@Suite("Simulated compression of values")
+@Suite("Simulated compression of values", .long)
 struct CompressionSeedTests {
     /// Runs suitable seeds until compressed values have met each of the events.
     private func expect(_ events: [String], where isSuitable: (SimulationPlan) -> Bool) {

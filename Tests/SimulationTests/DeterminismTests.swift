@@ -1,9 +1,9 @@
 import Foundation
 import GrepvineSimulation
-import ProcessTestSupport
+import TestSupport
 import Testing
 
-@Suite("Determinism of the simulator")
+@Suite("Determinism of the simulator", .long)
 struct DeterminismTests {
     @Test("the same seed gives the same trace, and a different seed a different one")
     func sameProcess() {

@@ -1,9 +1,10 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("The simulator's event queue")
+@Suite("The simulator's event queue", .long)
 struct EventQueueTests {
     @Test("events are ordered by time, and ties by insertion order")
     func order() {

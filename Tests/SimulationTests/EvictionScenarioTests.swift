@@ -1,11 +1,12 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Eviction scenarios")
+@Suite("Eviction scenarios", .long)
 struct EvictionScenarioTests {
     private static func scenario(bug: NodeConfiguration.PlantedBug? = nil) throws -> KeyScenario {
         try KeyScenario(.scripted(nodes: 4, hintMemory: 0, evictingMemory: 512 << 10), bug: bug)

@@ -1,10 +1,11 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Simulation runs with followers")
+@Suite("Simulation runs with followers", .long)
 struct FollowerScenarioTests {
     private static let millisecond: Int64 = 1_000_000
 

@@ -1,11 +1,12 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Scenarios in which a cluster forms before all nodes have started")
+@Suite("Scenarios in which a cluster forms before all nodes have started", .long)
 struct FormationScenarioTests {
     private static func simulator(_ nodes: Int, expecting expected: Int) -> Simulator {
         let simulator = Simulator(.scripted(nodes: nodes), options: SimulationOptions())

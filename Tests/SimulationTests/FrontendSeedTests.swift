@@ -1,8 +1,9 @@
 import GrepvineReplication
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Randomised runs with Redis clients, direct clients, full memory and failed syncs")
+@Suite("Randomised runs with Redis clients, direct clients, full memory and failed syncs", .long)
 struct FrontendSeedTests {
     /// Returns the first seeds whose plans have the given property and a fixed topology.
     private static func seeds(_ count: Int, where isSuitable: (SimulationPlan) -> Bool) -> [UInt64]

@@ -1,11 +1,12 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Recovery of a node whose share exceeds its memory limit (R5)")
+@Suite("Recovery of a node whose share exceeds its memory limit (R5)", .long)
 struct FullRecoveryScenarioTests {
     private static let keys = (0..<50).map { Key("{k}\($0)") }
 

@@ -1,10 +1,11 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Hedged searches while an owner is paused")
+@Suite("Hedged searches while an owner is paused", .long)
 struct GrepHedgingTests {
     /// Returns a cluster with enough data for several batches per owner, and each document's line
     /// count.

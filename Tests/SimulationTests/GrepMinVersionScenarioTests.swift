@@ -1,11 +1,12 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Scenarios of grep with minimum versions (G4)")
+@Suite("Scenarios of grep with minimum versions (G4)", .long)
 struct GrepMinVersionScenarioTests {
     /// Returns a scenario in which the preferred owner has missed the newest write, unnoticed so
     /// far.

@@ -1,9 +1,10 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Grep pagination while nodes fail and restart")
+@Suite("Grep pagination while nodes fail and restart", .long)
 struct GrepPagesTests {
     private static func documents(_ random: inout SeededGenerator) -> [(String, [UInt8])] {
         let vocabulary = ["needle", "hay", "stack", "barn", ""]

@@ -1,12 +1,12 @@
 import Foundation
 import GrepvineDistCore
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
 /// Compares grep in a simulated cluster with ripgrep on the same documents stored as files.
-@Suite("Simulated grep compared with ripgrep")
+@Suite("Simulated grep compared with ripgrep", .long)
 struct GrepVersusRipgrepTests {
     static let patterns = [
         "warranty", "WITHOUT WARRANT(Y|IES)", "[0-9]{4}", "^  [A-Z]", "free software", "\\bGNU\\b",

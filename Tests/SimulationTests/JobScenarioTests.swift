@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -8,7 +9,7 @@ import Testing
 @testable import GrepvineServices
 @testable import GrepvineSimulation
 
-@Suite("A job that deletes by pattern in a simulated cluster")
+@Suite("A job that deletes by pattern in a simulated cluster", .long)
 struct JobScenarioTests {
     /// Plans with data directories, at least three founders, a spare machine and enough memory.
     private static let seeds = Array(

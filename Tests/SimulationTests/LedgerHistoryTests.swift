@@ -1,7 +1,8 @@
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("The transaction and lease checkers")
+@Suite("The transaction and lease checkers", .long)
 struct LedgerHistoryTests {
     /// Returns the violations of two sequential transfers, to lists 0 and 1 and to lists 1 and 2,
     /// followed by a read that returns `found`.

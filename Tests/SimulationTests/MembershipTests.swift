@@ -1,11 +1,12 @@
 import GrepvineDistCore
 import GrepvineGossip
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
 /// Runs the experiments of `grepvine-sim membership` at small sizes.
-@Suite("Membership experiments")
+@Suite("Membership experiments", .long)
 struct MembershipTests {
     @Test("all nodes detect a crash within the suspicion timeout plus a few gossip rounds")
     func crash() throws {

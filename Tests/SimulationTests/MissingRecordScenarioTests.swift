@@ -1,9 +1,10 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Scenarios in which one owner lacks a record")
+@Suite("Scenarios in which one owner lacks a record", .long)
 struct MissingRecordScenarioTests {
     /// Runs once per owner, because the owner with the lower id starts the Merkle comparison.
     @Test(

@@ -1,8 +1,9 @@
 import GrepvineReplication
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Simulation runs with near caches (N1)")
+@Suite("Simulation runs with near caches (N1)", .long)
 struct NearCacheSeedTests {
     private static let seeds = (1...400 as ClosedRange<UInt64>).filter {
         let plan = SimulationPlan(seed: $0)

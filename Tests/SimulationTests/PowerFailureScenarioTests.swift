@@ -1,10 +1,11 @@
 import GrepvineDistCore
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Simulated power failures that lose unsynced writes (D2)")
+@Suite("Simulated power failures that lose unsynced writes (D2)", .long)
 struct PowerFailureScenarioTests {
     /// Forms a cluster with disks, and runs only the power failures that end some random runs.
     static func run(nodes: Int, seed: UInt64, bug: NodeConfiguration.PlantedBug?) -> Simulator {

@@ -1,7 +1,8 @@
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("The queue checker")
+@Suite("The queue checker", .long)
 struct QueueHistoryTests {
     @Test("a history in which each acknowledged job appears exactly once is valid")
     func validHistory() {

@@ -1,8 +1,9 @@
 import GrepvineReplication
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Simulation runs with greps at QUORUM (G5)")
+@Suite("Simulation runs with greps at QUORUM (G5)", .long)
 struct QuorumGrepSeedTests {
     private static let seeds = (1...200 as ClosedRange<UInt64>).filter {
         let plan = SimulationPlan(seed: $0)

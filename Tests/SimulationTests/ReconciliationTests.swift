@@ -1,7 +1,8 @@
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Reconciliation of two owners (A2)")
+@Suite("Reconciliation of two owners (A2)", .long)
 struct ReconciliationTests {
     @Test("reconciliation traffic depends on the differences, not on the data size")
     func bytes() {

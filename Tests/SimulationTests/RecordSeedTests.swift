@@ -1,8 +1,9 @@
 import GrepvineDistCore
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Simulation runs with counts and pages by time")
+@Suite("Simulation runs with counts and pages by time", .long)
 struct RecordSeedTests {
     @Test("complete counts and pages equal the model's while the topology changes")
     func topologyChanges() throws {

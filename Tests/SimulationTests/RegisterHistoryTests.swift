@@ -1,7 +1,8 @@
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("The register linearizability checker")
+@Suite("The register linearizability checker", .long)
 struct RegisterHistoryTests {
     /// A history and its expected verdict. In `order`, a letter's first occurrence starts that call
     /// and its second ends it.

@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Anti-entropy and read repair scenarios")
+@Suite("Anti-entropy and read repair scenarios", .long)
 struct RepairScenarioTests {
     /// Returns a scenario without hints, so that only repair delivers missed writes.
     private static func scenario(

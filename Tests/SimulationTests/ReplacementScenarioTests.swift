@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineSimulation
 
 /// Scenarios with three members and a fourth machine that is not yet known to them.
-@Suite("Member replacement scenarios")
+@Suite("Member replacement scenarios", .long)
 struct ReplacementScenarioTests {
     private let simulator: Simulator
 

@@ -1,11 +1,12 @@
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Replication scenarios that random seeds rarely produce")
+@Suite("Replication scenarios that random seeds rarely produce", .long)
 struct ReplicationScenarioTests {
     private static let millisecond: Int64 = 1_000_000
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -8,7 +9,7 @@ import Testing
 
 /// Scenarios in which tombstones exceed their memory limit while an owner is isolated, so the other
 /// owners purge without it. All keys are in one partition.
-@Suite("Scenarios in which an owner must resync after tombstone GC")
+@Suite("Scenarios in which an owner must resync after tombstone GC", .long)
 struct ResyncScenarioTests {
     private static let deleted: Key = "k"
     private static let replaced: Key = "{k}replaced"

@@ -1,8 +1,9 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Simulation runs with search workers")
+@Suite("Simulation runs with search workers", .long)
 struct SearchWorkerSeedTests {
     @Test("about half of the plans have search workers, and none before revision 14")
     func share() {

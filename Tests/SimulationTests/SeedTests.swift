@@ -1,6 +1,7 @@
 import Foundation
 import GrepvineReplication
 import GrepvineSimulation
+import TestSupport
 import Testing
 
 @Suite("Randomised simulation runs")
@@ -13,7 +14,9 @@ struct SeedTests {
         #expect(report.greps > 0 && report.checkedGreps > 0)
     }
 
-    @Test("all invariants hold for every seed that once failed", arguments: Self.regressionSeeds)
+    @Test(
+        "all invariants hold for every seed that once failed", .long,
+        arguments: Self.regressionSeeds)
     func regressions(_ seed: UInt64, revision: Int) {
         #expect(
             Self.run(seed, revision: revision).violations == [],
@@ -38,13 +41,13 @@ struct SeedTests {
         }
     }()
 
-    @Test("the list of regression seeds is loaded")
+    @Test("the list of regression seeds is loaded", .long)
     func hasRegressionSeeds() {
         #expect(Self.regressionSeeds.count >= 10)
     }
 
     @Test(
-        "the simulator detects each planted bug",
+        "the simulator detects each planted bug", .long,
         arguments: [
             .countSupersededAsAck, .equalVersionDifferentBytes, .absenceDeletes, .ageBasedPurge,
             .replayAfterPurge,
@@ -58,7 +61,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("the simulator detects an owner that forgets a Paxos promise (C2)")
+    @Test("the simulator detects an owner that forgets a Paxos promise (C2)", .long)
     func findsForgottenPromises() {
         var options = SimulationOptions()
         options.plantedBug = .forgottenPromises
@@ -68,7 +71,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("the simulator detects a command applied twice after its proposer fails (C6)")
+    @Test("the simulator detects a command applied twice after its proposer fails (C6)", .long)
     func findsRepeatedCommands() {
         var options = SimulationOptions()
         options.plantedBug = .repeatedCommands
@@ -78,7 +81,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("multi-key transactions stay atomic when nodes crash (C5)")
+    @Test("multi-key transactions stay atomic when nodes crash (C5)", .long)
     func transactions() {
         let report = Self.run(6, revision: 1)
         #expect(report.violations == [], "replay: grepvine-sim --seed 6 --revision 1")
@@ -86,14 +89,14 @@ struct SeedTests {
         #expect(report.jobs > 50)
     }
 
-    @Test("transactions that commit in groups stay serializable under faults")
+    @Test("transactions that commit in groups stay serializable under faults", .long)
     func groupedTransactions() {
         let reports = ([6, 12, 18] as [UInt64]).map { Self.run($0, revision: 6) }
         #expect(reports.flatMap(\.violations) == [])
         #expect(reports.contains { $0.coverage["grouped transaction"] != nil })
     }
 
-    @Test("the simulator detects a partially applied transaction (C5)")
+    @Test("the simulator detects a partially applied transaction (C5)", .long)
     func findsPartialTransactions() {
         var options = SimulationOptions()
         options.plantedBug = .partialTransactions
@@ -105,7 +108,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("acknowledged writes survive a crash of all nodes at any time (D1, D2)")
+    @Test("acknowledged writes survive a crash of all nodes at any time (D1, D2)", .long)
     func blackouts() {
         for seed in [7, 10] as [UInt64] {
             let report = Self.run(seed, revision: 1)
@@ -114,7 +117,7 @@ struct SeedTests {
         }
     }
 
-    @Test("the simulator detects a reply sent before its record is persisted (D1)")
+    @Test("the simulator detects a reply sent before its record is persisted (D1)", .long)
     func findsRepliesBeforePersist() {
         var options = SimulationOptions()
         options.plantedBug = .repliesBeforePersist
@@ -124,7 +127,7 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("the simulator detects a search on an owner below the minimum version (G4)")
+    @Test("the simulator detects a search on an owner below the minimum version (G4)", .long)
     func findsStaleSearches() {
         var options = SimulationOptions()
         options.plantedBug = .staleSearches
@@ -136,12 +139,14 @@ struct SeedTests {
         #expect(found != nil)
     }
 
-    @Test("a run with little memory evicts values (E1)")
+    @Test("a run with little memory evicts values (E1)", .long)
     func evictionsHappen() {
         #expect(Self.run(7, revision: 1).faults["evicted value", default: 0] > 0)
     }
 
-    @Test("every kind of fault in a plan is injected", arguments: SimulationPlan.Fault.allCases)
+    @Test(
+        "every kind of fault in a plan is injected", .long, arguments: SimulationPlan.Fault.allCases
+    )
     func faultsHappen(_ fault: SimulationPlan.Fault) throws {
         let seed = try #require(
             (1...200 as ClosedRange<UInt64>).first { seed in

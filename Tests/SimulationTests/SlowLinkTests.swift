@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -7,7 +8,7 @@ import Testing
 @testable import GrepvineSimulation
 
 /// Scenarios in which a link needs six seconds for one value, and the operation timeout is four.
-@Suite("Transfers over slow links (A4)")
+@Suite("Transfers over slow links (A4)", .long)
 struct SlowLinkTests {
     private static let bandwidth = 64 << 10
     private static let value = Array(repeating: UInt8(46), count: 6 * bandwidth)

@@ -1,7 +1,8 @@
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Randomised runs with tracing")
+@Suite("Randomised runs with tracing", .long)
 struct SpanSeedTests {
     @Test(
         "under faults every span ends and has its parent, and the guarantees hold",

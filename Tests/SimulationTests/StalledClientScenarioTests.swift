@@ -1,9 +1,10 @@
 import GrepvineReplication
+import TestSupport
 import Testing
 
 @testable import GrepvineSimulation
 
-@Suite("Clients that stop reading (W6)")
+@Suite("Clients that stop reading (W6)", .long)
 struct StalledClientScenarioTests {
     private static func run(nodes: Int, bug: NodeConfiguration.PlantedBug? = nil) -> Simulator {
         var (plan, options) = (SimulationPlan.scripted(nodes: nodes), SimulationOptions())

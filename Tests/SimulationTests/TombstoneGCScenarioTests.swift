@@ -1,13 +1,14 @@
 import Glibc
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import GrepvineSimulation
 
-@Suite("Tombstone GC scenarios")
+@Suite("Tombstone GC scenarios", .long)
 struct TombstoneGCScenarioTests {
     private static func scenario(
         bug: NodeConfiguration.PlantedBug? = nil, hintMemory: Int? = nil

@@ -1,8 +1,9 @@
 import GrepvineReplication
 import GrepvineSimulation
+import TestSupport
 import Testing
 
-@Suite("Randomised runs in which the topology changes")
+@Suite("Randomised runs in which the topology changes", .long)
 struct TopologySeedTests {
     /// Returns the first seeds whose plans have a script and the given property.
     private static func seeds(

@@ -1,11 +1,12 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineSimulation
 
-@Suite("Multi-key transaction scenarios")
+@Suite("Multi-key transaction scenarios", .long)
 struct TransactionScenarioTests {
     /// Isolates a transaction's coordinator the given time after the request, and returns whether
     /// the transaction was applied on the other nodes.

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineSimulation
 
 /// Regression scenarios for bugs found in real use.
-@Suite("Writes take effect once and in order")
+@Suite("Writes take effect once and in order", .long)
 struct WriteOnceScenarioTests {
     private static let old = HistoryChecker.Kind.set(value: [1], expiry: nil)
     private static let new = HistoryChecker.Kind.set(value: [2], expiry: nil)

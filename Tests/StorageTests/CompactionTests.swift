@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Compaction")
@@ -9,7 +10,7 @@ struct CompactionTests {
         Array(repeating: UInt8(number % 251), count: 40 + 8 * (round % 7))
     }
 
-    @Test("memory stays bounded when every key is overwritten fifty times")
+    @Test("memory stays bounded when every key is overwritten fifty times", .long)
     func overwriting() {
         let segmentSize = 64 << 10
         let store = TestStore(segmentSize: segmentSize, pageLines: 32)

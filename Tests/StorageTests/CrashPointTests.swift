@@ -1,9 +1,10 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
 
-@Suite("Crash recovery after every disk operation (D1, D2)")
+@Suite("Crash recovery after every disk operation (D1, D2)", .long)
 struct CrashPointTests {
     /// An in-memory disk that crashes after a given number of steps. A write at the crash is torn.
     private final class CrashingDisk: WriteAheadLogStorage, @unchecked Sendable {

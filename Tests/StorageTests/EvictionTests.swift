@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Eviction")
@@ -18,7 +19,7 @@ struct EvictionTests {
             value: Array(repeating: 5, count: length))
     }
 
-    @Test("writes continue at the memory limit, which holds, and hot keys survive (E1)")
+    @Test("writes continue at the memory limit, which holds, and hot keys survive (E1)", .long)
     func filling() {
         let store = Self.store()
         let hot = 0..<100
@@ -58,7 +59,7 @@ struct EvictionTests {
         #expect(stored == 500 && store.statistics.liveKeys > 50)
     }
 
-    @Test("tombstones are never evicted")
+    @Test("tombstones are never evicted", .long)
     func deletes() {
         let store = Self.store()
         for number in 0..<500 {
@@ -160,7 +161,8 @@ struct EvictionTests {
         #expect(store.digest(of: Partition(of: "key-1")) == .empty)
     }
 
-    @Test("a node evicts from its own share until memory is nearly full, and notifies owners")
+    @Test(
+        "a node evicts from its own share until memory is nearly full, and notifies owners", .long)
     func leading() {
         let store = Self.store()
         store.store.configureEviction(
@@ -184,7 +186,7 @@ struct EvictionTests {
         #expect(notified.contains { Partition(of: $0).number % 2 == 1 })
     }
 
-    @Test("uncollected eviction notices use bounded memory")
+    @Test("uncollected eviction notices use bounded memory", .long)
     func untaken() {
         let store = Self.store()
         store.store.configureEviction(
@@ -214,7 +216,7 @@ struct EvictionTests {
         #expect(copy.merge(late) == .evicted(HybridTimestamp(rawValue: 10)))
     }
 
-    @Test("the hit ratio beats LRU and FIFO on a Zipf trace (E1)")
+    @Test("the hit ratio beats LRU and FIFO on a Zipf trace (E1)", .long)
     func hitRatio() {
         let trace = ZipfTrace(keys: 100_000, length: 1_000_000, seed: 7)
         let store = Self.store()

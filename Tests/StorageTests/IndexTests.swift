@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Key index")
@@ -23,7 +24,7 @@ struct IndexTests {
     }
 
     @Test(
-        "lookups find exactly the stored keys as pages grow, split and empty",
+        "lookups find exactly the stored keys as pages grow, split and empty", .long,
         arguments: HashDistribution.all,
         [0, 40_000])
     func growth(distribution: HashDistribution, reserved: Int) {
@@ -53,7 +54,7 @@ struct IndexTests {
     }
 
     @Test(
-        "the index uses a bounded number of bytes per key, even with colliding hashes",
+        "the index uses a bounded number of bytes per key, even with colliding hashes", .long,
         arguments: HashDistribution.all)
     func size(distribution: HashDistribution) {
         let store = TestStore(segmentSize: 1 << 20, pageLines: 32, hashMask: distribution.hashMask)

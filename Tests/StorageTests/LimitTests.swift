@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Memory limit")
@@ -32,7 +33,7 @@ struct LimitTests {
         #expect(store.liveKeys == before.liveKeys)
     }
 
-    @Test("overwrites in a full store are accepted and respect the limit")
+    @Test("overwrites in a full store are accepted and respect the limit", .long)
     func overwriting() {
         let store = TestStore(memoryLimit: Self.limit, pageLines: 32)
         let count = Self.fill(store)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -88,7 +89,9 @@ struct LogPrefixTests {
         return versions
     }
 
-    @Test("a restart finds a state that the store has had, whatever was lost", arguments: 0..<60)
+    @Test(
+        "a restart finds a state that the store has had, whatever was lost", .long,
+        arguments: 0..<60)
     func anyLoss(_ seed: Int) throws {
         let history = History(seed: seed)
         history.write(seed % 3 * 20)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -120,7 +121,7 @@ struct PurgingTests {
         #expect(store.liveKeys == Self.keys.count && store.isConsistent(Self.partition))
     }
 
-    @Test("the memory of purged records is reused")
+    @Test("the memory of purged records is reused", .long)
     func memory() {
         let store = TestStore(seed: 5)
         for round in 0..<60 {

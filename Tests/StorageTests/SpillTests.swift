@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineStorage
@@ -109,7 +110,7 @@ struct SpillTests {
         }
     }
 
-    @Test("overwrites, deletes, expiry and compaction behave as in a memory-only store")
+    @Test("overwrites, deletes, expiry and compaction behave as in a memory-only store", .long)
     func same() {
         var generator = SeededGenerator(seed: 7)
         var cold = Self.store(FakeSegmentLog())
@@ -146,7 +147,7 @@ struct SpillTests {
         #expect(dead * 4 <= live, "\(dead) of \(live) bytes on disk are dead")
     }
 
-    @Test("compaction and spilling can work on the same segment")
+    @Test("compaction and spilling can work on the same segment", .long)
     func meeting() {
         // Segments are 256 KiB, too large for either task to finish in one call.
         var store = Self.store(FakeSegmentLog(), limit: 16 << 20)

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 /// A reference model of a store: a dictionary with the highest version of each key.
@@ -37,7 +38,7 @@ private struct Model {
     }
 }
 
-@Suite("Store against a dictionary model")
+@Suite("Store against a dictionary model", .long)
 struct StoreModelTests {
     @Test(
         "the store agrees with the model on random sequences of operations",

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("History of overwritten versions")
@@ -33,7 +34,7 @@ struct SupersededVersionsTests {
         #expect(store.wasStored(Self.version(20)) == false)
     }
 
-    @Test("overwritten versions are remembered until the history overflows (W2)")
+    @Test("overwritten versions are remembered until the history overflows (W2)", .long)
     func remembered() {
         var store = RecordStore(configuration: StoreConfiguration(seed: 5))
         Self.write(5, to: &store)

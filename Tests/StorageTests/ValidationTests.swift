@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @Suite("Validation of encoded records")
@@ -107,7 +108,7 @@ struct ValidationTests {
         }
     }
 
-    @Test("random bytes are rejected")
+    @Test("random bytes are rejected", .long)
     func noise() {
         var generator = SeededGenerator(seed: 11)
         for _ in 0..<20_000 {

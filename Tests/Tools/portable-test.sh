@@ -12,7 +12,8 @@ trap 'rm -rf "$work"' EXIT
 
 # A node needs epoll, so no suite that runs a node inside the test process belongs here.
 suites=(
-    TransportTests.{Address,Mailbox,Poller,Socket,TLS}Tests
+    TransportTests.{Address,Mailbox,Poller,TLS}Tests
+    'TransportTests.SocketTests/(?!edgeTriggered)\w+\('
     StorageTests.ChecksumTests
     ClientTests.{ClientLimit,CompletionBatch,Failure,FanOut,Grep,HostileNode,Lifecycle,Routing}Tests
     ClusterTests.ClusterTests/ClientSockets
@@ -32,9 +33,4 @@ if nm --undefined-only "$tests" | grep -E 'epoll|eventfd|accept4'; then
     exit 1
 fi
 
-"$tests" --testing-library swift-testing --list-tests > "$work/list"
-for suite in "${suites[@]}"; do
-    grep -q "^$suite/" "$work/list" || { echo "there is no test suite $suite" >&2; exit 1; }
-done
-filter="^($(IFS='|'; echo "${suites[*]}"))/"
-Tests/Tools/test.sh "$tests" "$filter" SocketTests/edgeTriggered
+LONG_TESTS=1 Tests/Tools/test.sh "$tests" "${suites[@]}"

@@ -1,47 +1,62 @@
 #!/usr/bin/env bash
-# Runs the tests of a test executable, and prints a line for each suite, the failures and a total.
-#   Tests/Tools/test.sh EXECUTABLE quick|thorough    the tests outside or inside Tests/thorough.txt
-#   Tests/Tools/test.sh EXECUTABLE PATTERN [SKIP]    the tests whose IDs match a regular expression
-# Each process runs one test at a time, so that no test with a deadline waits for a thread that
-# another one keeps busy (docs/decisions/0129). TEST_JOBS processes run at once, at most 12.
+# Runs a test executable in several processes, and prints a line for each, the failures and a total.
+#   Tests/Tools/test.sh EXECUTABLE [PATTERN…]    one process for each regular expression
+# Without a pattern, all tests run. TEST_JOBS processes run at once, at most 12.
 set -euo pipefail
-[ $# -ge 2 ] || { sed -n '2,4s/^# \{0,1\}//p' "$0" >&2; exit 2; }
+[ $# -ge 1 ] || { sed -n '2,4s/^# \{0,1\}//p' "$0" >&2; exit 2; }
 executable=$(realpath "$1")
+shift
 logs=$executable.logs
-cd "$(dirname "$0")/../.."
 jobs=${TEST_JOBS:-$(($(nproc) + 2))}
+cd "$(dirname "$0")/../.."
 rm -rf "$logs"
 mkdir "$logs"
 
-# Runs the tests that the file GROUP.filter selects. A failure leaves the file GROUP.failures.
-run_group() {
-    local group=${1%.filter} status=0
-    [[ $group != *ClusterTests ]] || export GREPVINE_TEST_SHARD=$SLOT
-    NO_COLOR=1 TERM=dumb timeout --foreground --kill-after 10 "${TEST_TIMEOUT:-30m}" \
-        "$executable" --testing-library swift-testing --no-parallel --filter "$(cat "$1")" \
-        > "$group.log" 2>&1 || status=$?
-    awk -v group="$group" -v status="$status" -f Tests/Tools/test-report.awk "$group.log"
+# Prints a pattern for each test target, or for each suite of two of them. The slowest come first.
+all_patterns() {
+    "$executable" --testing-library swift-testing --list-tests | tee "$logs/list" |
+        sed -E 's,^((Cluster|Simulation)Tests\.(ClusterTests/)?\w+).*,1^\1[/(],; t
+            s,^(EngineTests)\..*,0^\1[.],; t
+            s,^(\w+)\..*,2^\1[.],' | sort -u | cut -c 2-
 }
-export -f run_group
-export executable
 
-"$executable" --testing-library swift-testing --list-tests | LC_ALL=C sort > "$logs/all"
-selected=$(SELECT=$2 SKIP=${3:-^$} awk -v logs="$logs" -f Tests/Tools/test-groups.awk \
-    Tests/thorough.txt "$logs/all")
-((selected > 0)) || { echo "no test matches $2" >&2; exit 1; }
+# count SYMBOL LOG…: prints the number of tests whose result has this symbol.
+count() {
+    grep -ahE "$1 Test .* (passed after|failed after|skipped)" "${@:2}" | grep -avc 'Test run with'
+}
 
-printf '%s\0' "$logs"/*.filter |
-    xargs -0 -n 1 -P $((jobs < 12 ? jobs : 12)) --process-slot-var SLOT bash -c 'run_group "$0"'
+run_matching() {
+    local name=${1#^} log=$logs/$$.log
+    name=${name%[*}
+    if NO_COLOR=1 TERM=dumb timeout --foreground --kill-after 10 "${TEST_TIMEOUT:-30m}" \
+        "$executable" --testing-library swift-testing --no-parallel --filter "$1" > "$log" 2>&1 &&
+        grep -aq ' Test run with .* passed' "$log"
+    then
+        passed=$(count ✔ "$log") && printf 'ok %4d s %4d tests  %s\n' $SECONDS "$passed" "$name"
+        grep -a '➜ Test ' "$log" | sed '/LONG_TESTS/d; s/.*➜ Test/SKIPPED/'
+    else
+        echo "FAIL $name, with status $?; the log is $log" | tee "$log.failure"
+        # After a crash or a timeout, the last test that started is the cause.
+        { grep -a -m 40 -E '✘|↳|Fatal error|Program crashed' "$log"; grep -a '◇ Test' "$log" | tail -n 1; } |
+            cut -c -1000 >> "$log.failure"
+    fi
+}
+export -f count run_matching
+export executable logs
 
-read -r ran failed skipped < <(
-    awk '{ ran += $1; failed += $2; skipped += $3 } END { print ran, failed, skipped }' \
-        "$logs"/*.counts)
-if ((failed > 0)); then
-    printf '\nFailures:\n'
-    cat "$logs"/*.failures
+if (($#)); then printf '%s\n' "$@"; else all_patterns; fi |
+    xargs -d '\n' -n 1 -P $((jobs < 12 ? jobs : 12)) bash -c 'run_matching "$0"'
+
+shopt -s nullglob
+failures=("$logs"/*.failure)
+cat /dev/null "${failures[@]}"
+set +e
+passed=$(count ✔ "$logs"/*.log) failed=$(count ✘ "$logs"/*.log) skipped=$(count ➜ "$logs"/*.log)
+total=$((passed + failed + skipped))
+echo "$total tests in $SECONDS s: $passed passed, $failed failed, $skipped skipped"
+[ "${LONG_TESTS:-}" = 1 ] || echo "\`make thorough-test\` also runs the long tests."
+if [ -e "$logs/list" ] && ((total != $(wc -l < "$logs/list"))); then
+    echo "FAIL: the executable lists $(wc -l < "$logs/list") tests" >&2
+    exit 1
 fi
-total="$selected tests in $SECONDS s: $((ran - failed - skipped)) passed, $failed failed"
-((skipped == 0)) || total+=", $skipped skipped"
-((ran == selected)) || total+=", $((selected - ran)) did not run"
-printf '\n%s\n' "$total"
-((failed == 0 && ran == selected))
+((${#failures[@]} == 0))

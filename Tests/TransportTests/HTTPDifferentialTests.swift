@@ -1,13 +1,13 @@
 import Foundation
 import GrepvineDistCore
-import ProcessTestSupport
+import TestSupport
 import Testing
 
 @testable import GrepvineTransport
 
 /// Compares the request parser with h11, a parser in Python (design decision 0078).
 @Suite(
-    "HTTP parsing compared with h11",
+    "HTTP parsing compared with h11", .long,
     .enabled(if: FileManager.default.fileExists(atPath: "/usr/lib/python3/dist-packages/h11")))
 struct HTTPDifferentialTests {
     @Test("valid pipelines give the same requests, wherever the input is cut")

@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineTransport
@@ -123,7 +124,7 @@ import Testing
         #expect(status(Self.chunkedHead + String(repeating: "1\r\nx\r\n", count: 20_000)) == nil)
     }
 
-    @Test("corrupt or random bytes give the same result whole and in two parts")
+    @Test("corrupt or random bytes give the same result whole and in two parts", .long)
     func hostile() {
         func check(_ bytes: UnsafeMutableRawBufferPointer) {
             let half = bytes.count / 2

@@ -39,7 +39,7 @@ func onThread(_ body: @escaping @Sendable () -> Void) -> pthread_t {
         var seen: [[Int]] = [[], []]
         var batch: [Int] = []
         while seen[0].count + seen[1].count < 2 * perThread {
-            try #require(try poller.wait(timeout: .seconds(10)) > 0, "a wakeup was lost")
+            try #require(try poller.wait(timeout: .seconds(120)) > 0, "a wakeup was lost")
             mailbox.wakeup.clear()
             mailbox.drain(into: &batch)
             #expect(batch.count <= mailbox.capacity)

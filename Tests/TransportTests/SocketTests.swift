@@ -20,8 +20,8 @@ final class Loopback {
         try poller.add(client.descriptor, token: 1, interest: .write)
         var accepted: AcceptedSocket?
         while accepted == nil || client.isConnecting {
-            let count = try poller.wait(timeout: .seconds(5))
-            try #require(count > 0, "nothing happened for five seconds")
+            let count = try poller.wait(timeout: .seconds(120))
+            try #require(count > 0, "nothing happened for two minutes")
             for index in 0..<count {
                 if poller[index].token == 0 { accepted = try listener.accept() ?? accepted }
                 if poller[index].token == 1, client.isConnecting { try client.finishConnecting() }
@@ -41,7 +41,7 @@ final class Loopback {
         while true {
             let outcome = connection.fill()
             guard outcome == .wouldBlock else { return outcome }
-            try #require(try poller.wait(timeout: .seconds(5)) > 0, "no data for five seconds")
+            try #require(try poller.wait(timeout: .seconds(120)) > 0, "no data for two minutes")
         }
     }
 }
@@ -59,7 +59,7 @@ final class Loopback {
         pair.client.finishSending()
         var left = 40_000
         while left > 0 {
-            try #require(try pair.poller.wait(timeout: .seconds(5)) == 1)
+            try #require(try pair.poller.wait(timeout: .seconds(120)) == 1)
             try #require(pair.poller[0].isReadable)
             guard case .read(let count) = pair.server.fill() else { break }
             left -= count
@@ -68,7 +68,7 @@ final class Loopback {
             try pair.poller.modify(descriptor, token: 2, interest: watched)
         }
         #expect(left == 0)
-        try #require(try pair.poller.wait(timeout: .seconds(5)) == 1)
+        try #require(try pair.poller.wait(timeout: .seconds(120)) == 1)
         #expect(pair.poller[0].isReadClosed)
         #expect(pair.server.fill() == .closed)
     }
@@ -168,7 +168,7 @@ final class Loopback {
             let connection = try Connection(to: address)
             let poller = try Poller()
             try poller.add(connection.descriptor, token: 1, interest: .write)
-            _ = try poller.wait(timeout: .seconds(5))
+            _ = try poller.wait(timeout: .seconds(120))
             try connection.finishConnecting()
         }
         #expect(error?.operation == .connect && error?.address == address.description)

@@ -31,7 +31,7 @@ final class TLSTests {
         pair.server.offerTLS(try TLSContext(files(server)))
         _ = pair.client.flush()
         while pair.client.isNegotiating || pair.server.isNegotiating {
-            try #require(try pair.poller.wait(timeout: .seconds(5)) > 0, "the handshake stalled")
+            try #require(try pair.poller.wait(timeout: .seconds(120)) > 0, "the handshake stalled")
             for end in [pair.server, pair.client] {
                 if case .failed = end.fill() { return pair }
             }
@@ -92,7 +92,7 @@ final class TLSTests {
         var chunks = 0
         while chunks < 200 {
             _ = pair.client.flush()
-            try #require(try pair.poller.wait(timeout: .seconds(5)) > 0, "stalled at \(chunks)")
+            try #require(try pair.poller.wait(timeout: .seconds(120)) > 0, "stalled at \(chunks)")
             _ = pair.server.fill()
             while pair.server.input.count >= chunk.count {
                 let isIntact =

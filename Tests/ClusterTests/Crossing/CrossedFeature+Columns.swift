@@ -190,7 +190,7 @@ extension ModelCluster {
     /// Sends FLUSHALL to the first node, and appends through the last until it has replied. A key
     /// may keep its newest elements, but none from before the flush began.
     fileprivate func flushWhileAppending(to keys: [String]) throws {
-        let flusher = try cluster.redis(0, timeout: .seconds(120))
+        let flusher = try cluster.redis(0)
         try flusher.socket.write(RedisTestClient.command(["FLUSHALL"]))
         expectAbsent(keys)
         let writer = try connection(nodes.count - 1)

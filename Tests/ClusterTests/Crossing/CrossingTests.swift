@@ -1,7 +1,8 @@
+import TestSupport
 import Testing
 
 extension ClusterTests {
-    @Suite("Every data type with every feature")
+    @Suite("Every data type with every feature", .long)
     struct Crossing {
         @Test(
             "a feature leaves values of every type and size as the model predicts",
@@ -13,7 +14,7 @@ extension ClusterTests {
                     if feature.isPersistent { $0.plans[node].arguments += data }
                     try $0.start(node)
                 }
-                try await $0.waitReady(within: .seconds(120))
+                try await $0.waitReady()
                 try await Self.run(feature, on: ModelCluster($0, feature: feature.name))
             }
         }

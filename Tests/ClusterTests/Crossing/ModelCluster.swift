@@ -34,7 +34,7 @@ final class ModelCluster {
 
     func connection(_ node: Int) throws -> RedisTestClient {
         if let open = connections[node] { return open }
-        let opened = try cluster.redis(node, timeout: .seconds(120))
+        let opened = try cluster.redis(node)
         connections[node] = opened
         return opened
     }
@@ -79,7 +79,7 @@ final class ModelCluster {
         }
         try whileDown()
         for node in killed { try cluster.start(node) }
-        try await cluster.waitReady(within: .seconds(120))
+        try await cluster.waitReady()
     }
 
     /// Writes a new value of each kind and returns their keys.

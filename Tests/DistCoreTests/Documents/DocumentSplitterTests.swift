@@ -1,3 +1,4 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineDistCore
@@ -100,7 +101,7 @@ struct DocumentSplitterTests {
         }
     }
 
-    @Test("the fast path accepts only what the general path accepts, and finds the same key")
+    @Test("the fast path accepts only what the general path accepts, and finds the same key", .long)
     func pathsAgree() {
         let samples = [
             #"{"a":[1,-2.5e+3,{"b":null,"id":[]},{}],"id":"k","c":"x\"\u00e9\\ long text"}"#,

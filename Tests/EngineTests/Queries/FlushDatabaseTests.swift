@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -28,7 +29,7 @@ extension ThreeNodeCluster {
     }
 }
 
-@Suite("FLUSHDB in a cluster (C8)")
+@Suite("FLUSHDB in a cluster (C8)", .long)
 struct FlushDatabaseTests {
     private static func liveKeys(_ cluster: ThreeNodeCluster) -> [Int] {
         cluster.nodes.map { test in

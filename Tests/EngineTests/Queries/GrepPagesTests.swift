@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Grep pagination")
+@Suite("Grep pagination", .long)
 struct GrepPagesTests {
     private static let words = [
         "needle", "hay", "Foo", "foo", "é", " ", " ", "\n", "\n", "\n", "\r\n", "0", "x_y",

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -55,7 +56,8 @@ struct GrepRestrictionTests {
     }
 
     @Test(
-        "hits, summaries and cursors are the same with and without other keys", arguments: [2, 3])
+        "hits, summaries and cursors are the same with and without other keys", .long,
+        arguments: [2, 3])
     func differential(owners: Int) throws {
         let alone = Self.cluster(Self.own, owners: owners)
         let shared = Self.cluster(Self.own + Self.others, owners: owners)

@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Anti-entropy pacing")
+@Suite("Anti-entropy pacing", .long)
 struct AntiEntropyPacingTests {
     private let cluster = ThreeNodeCluster { $0.repair.gracePeriod = .milliseconds(10) }
     private let count = 10_000

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
@@ -7,7 +8,7 @@ import Testing
 
 @Suite("Commands on many elements of a chunked collection")
 struct BulkCommandTests {
-    @Test("the forwarding node decodes a reply with more values than a request may have")
+    @Test("the forwarding node decodes a reply with more values than a request may have", .long)
     func longReply() {
         let count = MsgpackValidator.defaultLimit / 2
         let reply = CommandReply.array(Array(repeating: .integer(1), count: count))

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -51,7 +52,7 @@ extension TestNode {
     }
 }
 
-@Suite("Chunks belong to their collection")
+@Suite("Chunks belong to their collection", .long)
 struct ChunkLifetimeTests {
     private static func client(filledWith type: ChunkedType) throws -> TestRedisClient {
         let client = TestRedisClient(TestNode { $0.limits.chunkSize = 64 })

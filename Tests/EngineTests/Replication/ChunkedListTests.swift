@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineFrontends
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -9,7 +10,7 @@ import Testing
 
 /// Compares a node that stores each list in one value with a node that splits lists into small
 /// chunks. Redis clients must see no difference.
-@Suite("Chunked lists")
+@Suite("Chunked lists", .long)
 struct ChunkedListTests {
     private static func client(chunkSize: Int) -> TestRedisClient {
         TestRedisClient(TestNode { $0.limits.chunkSize = chunkSize })

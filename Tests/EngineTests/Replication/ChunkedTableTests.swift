@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -9,7 +10,7 @@ import Testing
 
 /// Compares a node that stores each collection in one value with a node that splits collections
 /// into small chunks. Replies may differ only in the order of unordered results.
-@Suite("Chunked hashes, sets, sorted sets and streams")
+@Suite("Chunked hashes, sets, sorted sets and streams", .long)
 struct ChunkedTableTests {
     private static func client(chunkSize: Int) -> TestRedisClient {
         TestRedisClient(TestNode { $0.limits.chunkSize = chunkSize })

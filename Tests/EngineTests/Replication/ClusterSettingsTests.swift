@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -127,7 +128,7 @@ struct AppliedSettingsTests {
         return (0..<8000).count { client.call("SET", "\(prefix)\($0)", value) != "+OK\r\n" }
     }
 
-    @Test("eviction can be switched on in a full node, and off again (E1)")
+    @Test("eviction can be switched on in a full node, and off again (E1)", .long)
     func eviction() throws {
         let test = TestNode { $0.limits.maxMemory = 4 << 20 }
         let client = TestRedisClient(test)

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -146,7 +147,7 @@ struct ClusterTransactionTests {
         #expect(Self.call(["GET", "a"], in: cluster) == "$4\r\nkept\r\n")
     }
 
-    @Test("a transaction with more keys than one step writes all of them")
+    @Test("a transaction with more keys than one step writes all of them", .long)
     func manyKeys() {
         let cluster = ThreeNodeCluster()
         let keys = (0..<RunningTransaction.maxStepKeys + 10).map { "k\($0)" }
@@ -154,7 +155,9 @@ struct ClusterTransactionTests {
         #expect(keys.allSatisfy { cluster.value(of: $0, at: 1) == "v" })
     }
 
-    @Test("the owners complete an MSET whose node fails after it commits", arguments: [1, 3 << 20])
+    @Test(
+        "the owners complete an MSET whose node fails after it commits", .long,
+        arguments: [1, 3 << 20])
     func recovery(size: Int) throws {
         let cluster = ThreeNodeCluster()
         let value = String(repeating: "v", count: size)

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -59,7 +60,7 @@ struct ComputeCommandTests {
     }
 
     @Test(
-        "every form of delete replaces the fence of a missing key (C7)",
+        "every form of delete replaces the fence of a missing key (C7)", .long,
         arguments: [
             [["DEL", "k"]], [["UNLINK", "k"]], [["GETDEL", "k"]], [["DEL", "other", "k"]],
             [["UNLINK", "k", "other"]], [["MULTI"], ["DEL", "k"], ["EXEC"]],
@@ -161,7 +162,7 @@ struct ComputeCommandTests {
             responses(to: requests, session: 99, cluster) == [.atomic(.ok, .zero), .entry(nil)])
     }
 
-    @Test("a fence and a lease survive the eviction of the values around them")
+    @Test("a fence and a lease survive the eviction of the values around them", .long)
     func eviction() throws {
         let cluster = try Self.cluster {
             ($0.limits.maxMemory, $0.limits.eviction) = (4 << 20, .s3fifo)

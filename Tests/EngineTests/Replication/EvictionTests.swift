@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -37,7 +38,8 @@ struct EvictionTests {
         Version(clock: HybridTimestamp(TestNode.start + .milliseconds(milliseconds)), origin: 3)
     }
 
-    @Test("writes succeed at the memory limit; INFO, CONFIG and metrics report eviction (E1)")
+    @Test(
+        "writes succeed at the memory limit; INFO, CONFIG and metrics report eviction (E1)", .long)
     func filling() throws {
         let client = TestRedisClient(test)
         let value = String(repeating: "x", count: 1000)

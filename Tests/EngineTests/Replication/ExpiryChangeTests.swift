@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -112,7 +113,7 @@ struct ExpiryChangeTests {
         }
     }
 
-    @Test("the write and the expiry both take effect", arguments: cases, [false, true])
+    @Test("the write and the expiry both take effect", .long, arguments: cases, [false, true])
     func concurrentWrite(_ example: Case, evicts: Bool) {
         let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
         let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))

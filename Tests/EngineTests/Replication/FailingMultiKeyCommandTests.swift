@@ -1,9 +1,10 @@
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Multi-key commands that fail")
+@Suite("Multi-key commands that fail", .long)
 struct FailingMultiKeyCommandTests {
     private static let element = String(repeating: "e", count: 600)
 

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -10,7 +11,7 @@ import Testing
 struct FullMemoryTests {
     private static let readinessRequest = "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"
 
-    @Test("full memory is logged once a minute and shown by /readyz; reads still work (E1)")
+    @Test("full memory is logged once a minute and shown by /readyz; reads still work (E1)", .long)
     func reported() throws {
         let test = TestNode { $0.limits.maxMemory = 4 << 20 }
         let client = TestRedisClient(test)

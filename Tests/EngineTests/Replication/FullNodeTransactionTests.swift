@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
@@ -28,7 +29,7 @@ struct FullNodeTransactionTests {
     private static let longName = String(repeating: "n", count: 900)
 
     @Test(
-        "a transaction that does not fit changes nothing and says so",
+        "a transaction that does not fit changes nothing and says so", .long,
         arguments: [
             ["RENAME", "string", longName], ["LMOVE", "list", longName, "LEFT", "LEFT"],
             [

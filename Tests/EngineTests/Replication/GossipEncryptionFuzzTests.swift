@@ -2,6 +2,7 @@ import Foundation
 import GrepvineDistCore
 import GrepvineGossip
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -9,7 +10,7 @@ import Testing
 @testable import GrepvineServices
 @testable import NodeTestSupport
 
-@Suite("Hostile gossip datagrams, encrypted and plaintext")
+@Suite("Hostile gossip datagrams, encrypted and plaintext", .long)
 struct GossipEncryptionFuzzTests {
     /// The number of fuzz iterations. Raise it for long runs: `GREPVINE_FUZZ=10000000`.
     private static var rounds: Int {

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -85,7 +86,7 @@ struct GroupCommitTests {
     }
 
     @Test(
-        "a transaction that needs more than its keys, or runs for long, ends its group",
+        "a transaction that needs more than its keys, or runs for long, ends its group", .long,
         arguments: [
             "redis.call('incr', 'undeclared')", "redis.call('publish', 'news', n)",
             "for i = 1, 2e6 do end",

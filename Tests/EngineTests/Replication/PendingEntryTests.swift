@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -34,7 +35,7 @@ struct PendingEntryTests {
             to: &value, .init(now: .init(milliseconds: 900), maxValueSize: 1 << 20))
     }
 
-    @Test("the root record stays small however many entries are pending")
+    @Test("the root record stays small however many entries are pending", .long)
     func smallRoot() {
         let client = Self.client(entries: 6000, chunkSize: 32 << 10)
         let key = Key("s")
@@ -49,7 +50,8 @@ struct PendingEntryTests {
         #expect(client.test.chunks == chunks)
     }
 
-    @Test("chunked and unchunked pending entries give the same replies", arguments: [64, 4096])
+    @Test(
+        "chunked and unchunked pending entries give the same replies", .long, arguments: [64, 4096])
     func sameReplies(chunkSize: Int) {
         var random = SeededGenerator(seed: UInt64(chunkSize))
         let plain = Self.client(entries: 1200, chunkSize: 1 << 20)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -73,7 +74,7 @@ struct PerKeySequencerTests {
         #expect(sequencer.bytes == 0)
     }
 
-    @Test("100,000 requests that fail immediately do not overflow the stack")
+    @Test("100,000 requests that fail immediately do not overflow the stack", .long)
     func manyFailures() {
         let test = TestNode { $0.expectedNodes = 3 }
         for number in 0..<100_000 as Range<UInt64> {

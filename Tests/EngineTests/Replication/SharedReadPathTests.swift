@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -25,7 +26,7 @@ struct SharedReadPathTests {
     }
 
     @Test(
-        "a read replies as it does in a transaction",
+        "a read replies as it does in a transaction", .long,
         arguments: [
             "HGETALL", "HKEYS", "HVALS", "SMEMBERS", "HLEN", "LLEN", "GET", "MGET", "STRLEN",
             "TYPE",

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -134,7 +135,9 @@ struct SystemRecordTests {
         #expect(codes(send([(writing(value, usesReserve: true), 0)], to: cluster)) == [nil])
     }
 
-    @Test("a node creates no more records than its memory limit allows, except from the reserve")
+    @Test(
+        "a node creates no more records than its memory limit allows, except from the reserve",
+        .long)
     func limit() throws {
         let cluster = try Self.cluster { $0.limits.maxMemory = 4 << 20 }
         let refused = (0...3000).first { number in

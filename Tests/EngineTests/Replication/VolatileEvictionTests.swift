@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -9,7 +10,7 @@ import Testing
 
 @Suite("Eviction of keys with an expiry")
 struct VolatileEvictionTests {
-    @Test("keys without an expiry displace the cache, and then fill the memory (E1)")
+    @Test("keys without an expiry displace the cache, and then fill the memory (E1)", .long)
     func filling() {
         let test = TestNode {
             $0.limits.maxMemory = 4 << 20

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -51,7 +52,7 @@ struct WriteDeltaTests {
     }
 
     @Test(
-        "one change to 1,000 elements sends a few kilobytes, with or without chunks",
+        "one change to 1,000 elements sends a few kilobytes, with or without chunks", .long,
         arguments: Case.all, [30, 60, 150])
     func bytes(_ type: Case, padding: Int) {
         let cluster = Self.cluster(type.add, padding: padding)

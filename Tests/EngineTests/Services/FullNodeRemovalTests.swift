@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -8,7 +9,7 @@ import Testing
 @testable import GrepvineServices
 @testable import NodeTestSupport
 
-@Suite("Removing data from full nodes")
+@Suite("Removing data from full nodes", .long)
 struct FullNodeRemovalTests {
     /// One node or three, with a collection under `key` and no space for another byte.
     private final class FullNodes {

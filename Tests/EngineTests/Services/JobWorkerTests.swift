@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineServices
 @testable import NodeTestSupport
 
-@Suite("Jobs that delete or expire documents")
+@Suite("Jobs that delete or expire documents", .long)
 struct JobWorkerTests {
     private let node: SecureTestNode
     private static let team = Role.write.rules(prefixes: ["team/"])

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -75,7 +76,7 @@ private final class PollingClient {
 @Suite("Tracking of cached keys")
 struct KeyTrackingTests {
     @Test(
-        "a change invalidates its key once, without a timer, and no other key (I2)",
+        "a change invalidates its key once, without a timer, and no other key (I2)", .long,
         arguments: [
             "SET k 2", "DEL k", "INCR k", "EXPIRE k 100", "MSET k 2 other 2", "RENAME k j",
         ],
@@ -200,7 +201,7 @@ struct KeyTrackingTests {
         #expect(announced == [false, false, true, false])
     }
 
-    @Test("FLUSHALL drops no changes while only keyspace notifications are wanted (I1)")
+    @Test("FLUSHALL drops no changes while only keyspace notifications are wanted (I1)", .long)
     func flushWithSubscriber() {
         let test = TestNode()
         let client = TestRedisClient(test)
@@ -224,7 +225,8 @@ struct KeyTrackingTests {
         #expect(client.dropAllCount == 1 && count == 0)
     }
 
-    @Test("many released keys are swept gradually, except one that the client has read again")
+    @Test(
+        "many released keys are swept gradually, except one that the client has read again", .long)
     func sweep() {
         let client = PollingClient(owners: 2)
         for number in 0..<1100 { client.read(Key("k\(number)")) }

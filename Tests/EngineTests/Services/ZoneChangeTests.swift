@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineServices
@@ -84,6 +85,7 @@ struct ZoneChangeTests {
 
     @Test(
         "a new zone gets its share of every partition, and no epoch concentrates the replicas",
+        .long,
         arguments: [("aaa", "bbb", 3), ("aabb", "cc", 3), ("aabbcc", "dd", 3), ("aaabbb", "cc", 5)])
     func adding(old: String, new: String, replicas: Int) throws {
         let before = Self.cluster(Self.members(old), replicas: replicas)

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineHTTP
@@ -17,7 +18,9 @@ struct HTTPAccessTests {
         return String(decoding: text, as: UTF8.self)
     }
 
-    @Test("every route of the API refuses missing, wrong, expired and revoked credentials (U1)")
+    @Test(
+        "every route of the API refuses missing, wrong, expired and revoked credentials (U1)", .long
+    )
     func everyRouteHasARule() throws {
         let node = try SecureTestNode()
         let powerless = "Bearer " + (try node.token([]))

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -108,7 +109,8 @@ struct HTTPBodyTests {
     }
 
     @Test(
-        "gzip data that is truncated, corrupt or too large is refused", arguments: ["PUT", "POST"])
+        "gzip data that is truncated, corrupt or too large is refused", .long,
+        arguments: ["PUT", "POST"])
     func badGzip(_ method: String) {
         func status(_ body: [UInt8]) -> Int {
             TestHTTPResponse(Self.client().send(Self.gzipped(method, body, chunkSize: 999))).status

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -70,7 +71,7 @@ private final class StreamReader {
 struct HTTPChangesTests {
     private static let team = Role.read.rules(prefixes: ["team/"])
 
-    @Test("a stream has the changes of its prefix, and outlasts every timeout")
+    @Test("a stream has the changes of its prefix, and outlasts every timeout", .long)
     func stream() {
         let reader = StreamReader(TestNode(), "/v1/changes?prefix=a/&values")
         #expect(reader.response.status == 200 && reader.cursor != nil)
@@ -152,7 +153,8 @@ struct HTTPChangesTests {
         #expect(TestHTTPClient(test).post("/v1/jobs", job).status == 400)
     }
 
-    @Test("a reader that is behind for minutes holds a bounded buffer, and gets every change")
+    @Test(
+        "a reader that is behind for minutes holds a bounded buffer, and gets every change", .long)
     func backpressure() {
         let reader = StreamReader(TestNode(), "/v1/changes?values")
         for number in 0..<30 { reader.set("k\(number)", String(repeating: "v", count: 100_000)) }

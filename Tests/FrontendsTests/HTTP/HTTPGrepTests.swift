@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineFrontends
@@ -151,7 +152,7 @@ struct HTTPGrepTests {
     private static let search = Array(
         "GET /v1/grep?pattern=needle HTTP/1.1\r\nHost: a\r\n\r\n".utf8)
 
-    @Test("a slow client gets every hit while little output is buffered (W6)")
+    @Test("a slow client gets every hit while little output is buffered (W6)", .long)
     func slowReader() throws {
         let http = TestHTTPClient(Self.large())
         http.feed(Self.search + Array("GET /livez HTTP/1.1\r\nHost: a\r\n\r\n".utf8))
@@ -175,7 +176,7 @@ struct HTTPGrepTests {
         #expect(!test.hasOpenGreps && test.cancelledSearches == 1)
     }
 
-    @Test("an aborted response ends with an error record and no summary")
+    @Test("an aborted response ends with an error record and no summary", .long)
     func brokenOff() {
         let test = Self.large()
         let http = TestHTTPClient(test)
@@ -191,7 +192,7 @@ struct HTTPGrepTests {
         #expect(http.get("/livez").body == "ok\n")
     }
 
-    @Test("a grep over the concurrency limit is rejected with 503")
+    @Test("a grep over the concurrency limit is rejected with 503", .long)
     func overloaded() {
         let test = Self.large { $0.limits.maxConcurrentGreps = 1 }
         let first = TestHTTPClient(test)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineServices
 @testable import NodeTestSupport
 
-@Suite("Idempotency keys of ingest")
+@Suite("Idempotency keys of ingest", .long)
 struct HTTPIdempotencyTests {
     private let key = ["Idempotency-Key: first"]
 

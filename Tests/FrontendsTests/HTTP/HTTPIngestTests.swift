@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -8,7 +9,7 @@ import Testing
 @testable import GrepvineServices
 @testable import NodeTestSupport
 
-@Suite("Ingest over HTTP")
+@Suite("Ingest over HTTP", .long)
 struct HTTPIngestTests {
     @Test("valid documents of a mixed body are stored, and the others are reported by line")
     func mixedBody() {

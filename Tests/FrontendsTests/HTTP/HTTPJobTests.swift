@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import NodeTestSupport
@@ -58,6 +59,7 @@ struct HTTPJobTests {
 
     @Test(
         "db confines a deletion, and its prefix and glob apply to the names in that database",
+        .long,
         arguments: [#""prefix":"team/""#, #""glob":"team*""#, #""glob":"!other*""#])
     func database(selection: String) throws {
         let keys: [Key] = ["team/a", "@db1/team/a", "@db1/other/a", "@db2/team/a"]

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -7,7 +8,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Keys over HTTP on three nodes")
+@Suite("Keys over HTTP on three nodes", .long)
 struct HTTPKeyClusterTests {
     private let http = TestHTTPCluster()
     private static let weakRead = "GET /v1/keys/k?consistency=one"

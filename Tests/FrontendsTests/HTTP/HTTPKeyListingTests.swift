@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Listing keys over HTTP")
+@Suite("Listing keys over HTTP", .long)
 struct HTTPKeyListingTests {
     private let test = TestNode()
     private let http: TestHTTPClient

@@ -1,12 +1,13 @@
 import GrepvineDistCore
 import GrepvineJSON
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("The HTTP front end")
+@Suite("The HTTP front end", .long)
 struct HTTPSessionTests {
     @Test("health and metrics are plain text, and HEAD omits the body")
     func health() {

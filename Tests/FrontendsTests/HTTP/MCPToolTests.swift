@@ -2,6 +2,7 @@ import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -38,7 +39,8 @@ struct MCPToolTests {
         #expect(try http.tool("grep", #""pattern":"(""#).error == "bad-pattern")
     }
 
-    @Test("pages of grep are bounded, and have each matching line once", arguments: [7, 1000])
+    @Test(
+        "pages of grep are bounded, and have each matching line once", .long, arguments: [7, 1000])
     func grepPages(limit: Int) throws {
         let line = String(repeating: "x", count: 600) + "\n"
         let counts = [3, 150, 40, 40]

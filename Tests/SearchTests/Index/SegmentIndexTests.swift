@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -15,7 +16,7 @@ struct SegmentIndexTests {
     }
 
     @Test(
-        "a trigram selects the blocks that contain it, and few others if the index has room",
+        "a trigram selects the blocks that contain it, and few others if the index has room", .long,
         arguments: 1...2 as ClosedRange, [Int.max, 0])
     func rows(seed: UInt64, maxBytes: Int) throws {
         let documents = Self.documents(seed).map { Array(String(decoding: $0, as: UTF8.self).utf8) }
@@ -57,7 +58,9 @@ struct SegmentIndexTests {
         }
     }
 
-    @Test("an index of a sixth of the data selects few small documents besides the matching ones")
+    @Test(
+        "an index of a sixth of the data selects few small documents besides the matching ones",
+        .long)
     func smallDocuments() throws {
         var random = SeededGenerator(seed: 4)
         let letters = Array("etaoinshrdlucmfwyp  ".utf8)

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineSearch
@@ -43,7 +44,7 @@ struct TrigramPlanTests {
     /// Lowercases a plan for readability: outside ASCII, case folding picks the lowest code point.
     private static func folds(_ text: String) -> String { text.lowercased() }
 
-    @Test("a plan never excludes a block that contains a match", arguments: 0..<3)
+    @Test("a plan never excludes a block that contains a match", .long, arguments: 0..<3)
     func sound(seed: Int) throws {
         var random = SeededGenerator(seed: UInt64(seed) &* 31 &+ 7)
         let documents =

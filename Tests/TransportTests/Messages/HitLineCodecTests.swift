@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineTransport
@@ -80,7 +81,7 @@ struct HitLineCodecTests {
         }
     }
 
-    @Test("a million lines of one document fit into one response")
+    @Test("a million lines of one document fit into one response", .long)
     func long() throws {
         let lines = (1...1_000_000).map {
             DocumentHit.Line(

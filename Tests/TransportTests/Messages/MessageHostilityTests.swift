@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 /// Tests that decoders handle arbitrary bytes, and that any accepted message encodes again without
@@ -21,7 +22,7 @@ struct MessageHostilityTests {
     }
 
     @Test(
-        "a message with a corrupt byte is rejected or re-encodes consistently",
+        "a message with a corrupt byte is rejected or re-encodes consistently", .long,
         arguments: MessageKind.allCases)
     func corruption(_ kind: MessageKind) {
         for message in kind.corpus {
@@ -38,7 +39,9 @@ struct MessageHostilityTests {
         }
     }
 
-    @Test("random bytes are rejected or re-encode consistently", arguments: MessageKind.allCases)
+    @Test(
+        "random bytes are rejected or re-encode consistently", .long,
+        arguments: MessageKind.allCases)
     func random(_ kind: MessageKind) {
         var generator = SeededGenerator(seed: 0x6765_6e65)
         for _ in 0..<20_000 {

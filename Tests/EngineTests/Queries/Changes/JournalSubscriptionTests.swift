@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineStorage
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -47,7 +48,7 @@ struct JournalSubscriptionTests {
     }
 
     @Test(
-        "readers that pause and resume end with the model's state",
+        "readers that pause and resume end with the model's state", .long,
         arguments: 1...3 as ClosedRange<UInt64>)
     func model(seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)

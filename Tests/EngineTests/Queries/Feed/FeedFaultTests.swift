@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -8,7 +9,7 @@ import Testing
 
 @Suite("Streams of changes under faults (rule F4)")
 struct FeedFaultTests {
-    @Test("restarts of one node after another cause no gap and no repeat")
+    @Test("restarts of one node after another cause no gap and no repeat", .long)
     func rollingRestart() {
         let feed = FeedCluster()
         var reader = feed.open(at: 1)
@@ -23,7 +24,9 @@ struct FeedFaultTests {
         #expect(lines + reader.lines == ["set k0", "set k1", "set k2"])
     }
 
-    @Test("a reader that was away has a gap only if every owner has restarted", arguments: 1...3)
+    @Test(
+        "a reader that was away has a gap only if every owner has restarted", .long,
+        arguments: 1...3)
     func restartsWhileAway(count: Int) {
         let feed = FeedCluster()
         let cursor = feed.close(feed.open())
@@ -105,6 +108,7 @@ struct FeedFaultTests {
 
     @Test(
         "a node that is cut off does not take a resumed reader back to an older version (rule F3)",
+        .long,
         arguments: [false, true])
     func cutOffCoordinator(knowsIt: Bool) {
         let feed = FeedCluster()
@@ -176,7 +180,8 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set first=v", "set b=v", "set a=v"])
     }
 
-    @Test("a version that was lost before its value was read does not hide the surviving one")
+    @Test(
+        "a version that was lost before its value was read does not hide the surviving one", .long)
     func lostValue() {
         let feed = FeedCluster()
         let reader = feed.open(isPolling: false) {

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -83,7 +84,7 @@ struct FeedStreamTests {
         #expect(resumed.lines.isEmpty && resumed.isCaughtUp)
     }
 
-    @Test("an expiry is reported once, and only on request")
+    @Test("an expiry is reported once, and only on request", .long)
     func expiries() {
         let feed = FeedCluster()
         let (plain, expiring) = (feed.open(), feed.open { $0.includesExpiries = true })
@@ -138,7 +139,8 @@ struct FeedStreamTests {
         #expect(!feed.nodes.contains { $0.hasOpenGreps })
     }
 
-    @Test("a forged cursor with extreme fields harms no node", arguments: [Int64.min, 0, .max])
+    @Test(
+        "a forged cursor with extreme fields harms no node", .long, arguments: [Int64.min, 0, .max])
     func forgedCursor(extreme: Int64) throws {
         let feed = FeedCluster()
         let cluster = try #require(feed.nodes[0].topology).clusterID

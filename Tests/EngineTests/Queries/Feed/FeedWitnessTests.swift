@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -6,7 +7,7 @@ import Testing
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("Gaps depend on no clock, and on no assumed repair (rule F4)")
+@Suite("Gaps depend on no clock, and on no assumed repair (rule F4)", .long)
 struct FeedWitnessTests {
     @Test(
         "a restart of all nodes is one gap, wherever the clocks have moved",

@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -61,7 +62,7 @@ extension Record {
     fileprivate var text: String { String(decoding: value, as: UTF8.self) }
 }
 
-@Suite("The delete matrix")
+@Suite("The delete matrix", .long)
 struct DeleteMatrixTests {
     @Test("the matrix contains every combination once")
     func isComplete() {

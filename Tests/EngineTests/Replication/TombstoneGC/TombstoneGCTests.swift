@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -67,7 +68,7 @@ struct TombstoneGCTests {
         #expect(test.metrics.tombstoneGC.purged == 1)
     }
 
-    @Test("a single node purges its 1,024 partitions incrementally (T4)")
+    @Test("a single node purges its 1,024 partitions incrementally (T4)", .long)
     func thousandPartitions() throws {
         let test = TestNode {
             $0.repair.purgeInterval = .milliseconds(100)

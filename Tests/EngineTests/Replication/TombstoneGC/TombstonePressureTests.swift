@@ -1,6 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -11,7 +12,7 @@ import Testing
 struct TombstonePressureTests {
     private let test = TestNode { $0.limits.maxMemory = 1 << 20 }
 
-    @Test("a node accepts a continuous stream of short-lived keys (T4)")
+    @Test("a node accepts a continuous stream of short-lived keys (T4)", .long)
     func shortLived() throws {
         let client = TestRedisClient(test)
         for round in 0..<60 {
@@ -24,7 +25,7 @@ struct TombstonePressureTests {
         #expect(test.metrics.tombstoneGC.purged > 10_000)
     }
 
-    @Test("capacity stays the same over repeated cycles of filling and deleting (T4)")
+    @Test("capacity stays the same over repeated cycles of filling and deleting (T4)", .long)
     func refilled() throws {
         let client = TestRedisClient(test)
         let value = String(repeating: "x", count: 100)

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -57,7 +58,7 @@ struct ContextSpanTests {
     }
 
     @Test(
-        "an ingest has spans from all replicas, but not one for each document",
+        "an ingest has spans from all replicas, but not one for each document", .long,
         arguments: [("quorum", 30), ("all", 2 * OpenSpan.maxDescendants + 1)])
     func ingest(_ level: String, _ maxSpans: Int) {
         let test = TracedCluster(ratio: 0)

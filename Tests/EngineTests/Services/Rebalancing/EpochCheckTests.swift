@@ -1,13 +1,14 @@
 import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
 @testable import GrepvineReplication
 @testable import NodeTestSupport
 
-@Suite("The epoch check at replicas")
+@Suite("The epoch check at replicas", .long)
 struct EpochCheckTests {
     private let cluster = ThreeNodeCluster()
 

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -67,7 +68,9 @@ struct TopologyRegisterTests {
         #expect(decisions == expected)
     }
 
-    @Test("competing proposers decide on one topology (P3)", arguments: 0..<16 as Range<UInt64>)
+    @Test(
+        "competing proposers decide on one topology (P3)", .long, arguments: 0..<16 as Range<UInt64>
+    )
     func competition(seed: UInt64) {
         var generator = SeededGenerator(seed: seed)
         let links = [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)]
