@@ -54,8 +54,9 @@ public struct GrepvineClientConfiguration: Sendable {
     /// The time limit for calls that specify none, including topology discovery, connecting and all
     /// retries. Defaults to 5 seconds.
     public var timeout = Duration.seconds(5)
-    /// The time limit for a grep, from its first batch to its last. The summary reports any
-    /// partitions not searched by then. Defaults to 30 seconds.
+    /// The time after which a grep without its own timeout stops if it makes no progress. No grep
+    /// takes more than 10 minutes. The summary reports any partitions that were not searched.
+    /// Defaults to 30 seconds.
     public var grepTimeout = Duration.seconds(30)
     /// The time limit for a `getOrCompute` call that specifies none. A computation is cancelled
     /// after this time, or after the longer limit of the call that started it. Must be positive;

@@ -34,7 +34,7 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, batches)
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var keys: [String] = []
             var summaries: [GrepSummary] = []
             for try await event in client.grep(GrepQuery("x")) {
@@ -49,7 +49,9 @@ struct GrepTests {
             #expect(summaries.map(\.documentsSearched) == [99])
         }
         let requests = cluster.nodes[0].dataRequests
-        #expect(requests.first == .grep(GrepQuery("x")))
+        var query = GrepQuery("x")
+        query.renewsTimeout = true
+        #expect(requests.first == .grep(query))
         #expect(requests.dropFirst().allSatisfy { $0 == .grepNext(stream: 5) })
         #expect(requests.count == batches)
     }
@@ -60,7 +62,7 @@ struct GrepTests {
         defer { cluster.stop() }
         Self.serve(cluster, batches)
         let events = Journal<GrepEvent>()
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let loop = Task {
                 for try await event in client.grep(GrepQuery("x")) {
                     events.add(event)
@@ -77,8 +79,9 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, 1)
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
-            for try await _ in client.grep(GrepQuery("x"), after: "AbC-_") {}
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
+            for try await _ in client.grep(GrepQuery("x"), after: "AbC-_", timeout: .seconds(120)) {
+            }
         }
         var query = GrepQuery("x")
         query.cursor = "AbC-_"
@@ -93,7 +96,7 @@ struct GrepTests {
             if case .grep = exchange.request { return .reply(.hits(Self.batch(0, of: 1))) }
             return .reply(.members([]))
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let session = client.session(maxKeys: 2)
             let first = session.grep(GrepQuery("x"))
             for try await _ in first {}
@@ -111,7 +114,7 @@ struct GrepTests {
     func invalidAtLeast() async throws {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var query = GrepQuery("x")
             query.atLeast = [.init("", FakeCluster.version)]
             await #expect { for try await _ in client.grep(query) {} } throws: {
@@ -131,7 +134,7 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, 4)
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var events = client.grep(GrepQuery("x")).makeAsyncIterator()
             for batch in 0..<3 {
                 for _ in 0..<2 { _ = try await events.next() }
@@ -150,7 +153,7 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         Self.serve(cluster, 100)
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             for try await _ in client.grep(GrepQuery("x")) { break }
             await cluster.nodes[0].requests.first {
                 $0.contains { $0.request == .grepCancel(stream: 5) }
@@ -165,7 +168,7 @@ struct GrepTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.nodes[0].onRequest { _ in .hold }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             let loop = Task {
                 await throwsCancellation { for try await _ in client.grep(GrepQuery("x")) {} }
             }
@@ -186,7 +189,7 @@ struct GrepTests {
             if case .grep = exchange.request { return .reply(.hits(Self.batch(0, of: 3))) }
             return .close
         }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var hits = 0
             let failure = await thrown {
                 for try await event in client.grep(GrepQuery("x")) {
@@ -204,7 +207,7 @@ struct GrepTests {
         defer { cluster.stop() }
         let nodeFailure = Failure(.badPattern, "a ( has no )")
         cluster.nodes[0].onRequest { _ in .reply(.failure(nodeFailure)) }
-        try await withClient(ClientConfiguration(seeds: cluster.seeds)) { client in
+        try await withClient(.untimed(seeds: cluster.seeds)) { client in
             var events = client.grep(GrepQuery("(")).makeAsyncIterator()
             do {
                 _ = try await events.next()

@@ -1,4 +1,5 @@
 import GrepvineDistCore
+import TestSupport
 import Testing
 
 @testable import GrepvineGossip
@@ -16,6 +17,28 @@ struct LifeguardTests {
         #expect(health.scaled(.seconds(1)) == .seconds(3))
         health.adjust(-9)
         #expect(health.score == 0)
+    }
+
+    @Test(
+        "nodes whose timers are late wait longer for a silent member, but only for a connected one",
+        arguments: [false, true], [false, true])
+    func gracePeriod(_ areLate: Bool, _ isConnected: Bool) {
+        var network = TestNetwork(seed: 1)
+        network.form(3)
+        if isConnected { network.connectStreams() }
+        network.pause(2)
+        func run(seconds: Int, delay: Duration) {
+            for index in 0..<2 * seconds {
+                network.with(index % 2) { node, now, _ in
+                    node.recordSchedulingDelay(delay, now: now)
+                }
+                network.run(for: .milliseconds(500))
+            }
+        }
+        run(seconds: 9, delay: .milliseconds(areLate ? 300 : 2))
+        #expect(network.liveness(of: 2, at: 0) == (areLate && isConnected ? .alive : .dead))
+        run(seconds: 25, delay: .zero)
+        #expect(network.liveness(of: 2, at: 0) == .dead && network.nodes[0]?.gracePeriod == .zero)
     }
 
     @Test("intermediaries that cannot reach the target send nacks, so health is unaffected")
@@ -106,7 +129,7 @@ struct LifeguardTests {
         #expect(suspicion.deadline(otherAliveCount: 0) == shortest)
     }
 
-    @Test("stream probes keep a member alive when all its datagrams are lost")
+    @Test("stream probes keep a member alive when all its datagrams are lost", .long)
     func streamProbe() {
         var network = TestNetwork(seed: 4)
         network.form(5)

@@ -5,7 +5,7 @@ import GrepvineTransport
 /// 0119).
 extension ClientEventLoop {
     /// The silence after which calls that have a fallback stop waiting for a node.
-    private static let outageSilence = Duration.seconds(1)
+    private var outageSilence: Duration { max(.seconds(1), configuration.ownerTimeout) }
 
     /// Sends the pings that are due, and handles the nodes that have not answered.
     func checkLiveness() {
@@ -91,7 +91,7 @@ extension ClientEventLoop {
     private func isDown(_ link: NodeLink) -> Bool {
         // A node that rejects the client is not an outage.
         guard link.lastFailure?.code ?? .unavailable == .unavailable else { return false }
-        return !link.isAvailable(at: now) || link.health.silence(at: now) >= Self.outageSilence
+        return !link.isAvailable(at: now) || link.health.silence(at: now) >= outageSilence
     }
 }
 

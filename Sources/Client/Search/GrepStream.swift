@@ -27,8 +27,9 @@ extension Client {
     ///   - query: The pattern and search options.
     ///   - cursor: The cursor from the summary of the previous page. The query must be the same
     ///     except for its limit.
-    ///   - timeout: The time limit from the first batch to the last, or nil for the configuration's
-    ///     `grepTimeout`. The summary reports any partitions not searched by then.
+    ///   - timeout: The time limit from the first batch to the last. With nil, the search goes on
+    ///     while it makes progress; see the configuration's `grepTimeout`. The summary reports any
+    ///     partitions that were not searched in time.
     /// - Returns: A stream of hits followed by one summary. Iterating it throws a
     ///   `GrepvineFailure`, such as `badPattern`, `badCursor`, `unreachable` or `disconnected`.
     public func grep(
@@ -36,6 +37,7 @@ extension Client {
     ) -> GrepStream {
         var query = query
         query.cursor = cursor ?? query.cursor
+        query.renewsTimeout = timeout == nil
         return GrepStream(client: self, query: query, timeout: timeout ?? configuration.grepTimeout)
     }
 }

@@ -12,7 +12,7 @@ extension Client {
     ///   - prefix: The first bytes of the keys. The default lists all keys.
     ///   - consistency: The replicas to read. With `quorum`, the listing reflects all writes that
     ///     were acknowledged at that level before it began. `one` is faster.
-    ///   - timeout: The time limit for each page, or nil for the configuration's `grepTimeout`.
+    ///   - timeout: The time limit for each page, or nil to continue while there is progress.
     /// - Returns: The keys. If a partition cannot be listed, iteration throws a failure such as
     ///   `unavailable` or `timedOut` instead of omitting its keys.
     public func keys(

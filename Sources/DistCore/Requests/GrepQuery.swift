@@ -141,6 +141,8 @@ public struct GrepQuery: Hashable, Sendable {
     package var partitions: PartitionSet?
     /// The limits of the user who sent the query; nil if there are none.
     package var restriction: GrepRestriction?
+    /// Whether the request's timeout bounds each wait for progress instead of the entire search.
+    package var renewsTimeout = false
 
     /// Creates a query for `pattern` with default settings.
     public init(_ pattern: String) { self.pattern = pattern }

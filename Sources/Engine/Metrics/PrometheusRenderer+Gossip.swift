@@ -112,6 +112,11 @@ extension PrometheusRenderer {
                 + "Higher values lengthen its failure detection timeouts.",
             node.gossip.health.score)
         report.gauge(
+            "gossip_grace_period_seconds",
+            "Extra time that connected members get to reply, because this node's own timers have "
+                + "been late. Above 0, this node is short of CPU time.",
+            Int(node.gossip.gracePeriod.components.seconds))
+        report.gauge(
             "gossip_queued_updates",
             "Membership updates (such as joins and failures) that this node still has to spread "
                 + "through gossip.",

@@ -20,6 +20,10 @@ extension Node {
     }
 
     mutating func wake() {
+        if nextMaintenance != .start, nextMaintenance <= context.now.instant {
+            let now = context.now.instant
+            context.gossip.recordSchedulingDelay(now - nextMaintenance, now: now)
+        }
         if context.gossip.nextWake <= context.now.instant {
             stepGossip { $0.wake(now: $1, into: &$2) }
         }

@@ -362,7 +362,9 @@ extension RedisConnection {
             _ = queue.receive(.response(.hits(GrepBatch(stream: 0, hits: []))), number)
             return flush(&output, node: &node)
         }
-        node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
+        if !batch.hits.isEmpty {
+            node.greps.streams[batch.stream]?.collectedBytes = max(grep.size, grep.hits.memory)
+        }
         let next: Request =
             hasCapacity ? .grepNext(stream: batch.stream) : .grepCancel(stream: batch.stream)
         node.handle(

@@ -7,6 +7,7 @@ extension Membership {
     /// Reports that the TCP stream to a member opened or closed. A new stream shows that the member
     /// is reachable, so a member marked dead is probed immediately.
     package mutating func linkChanged(to peer: NodeID, isUp: Bool, now: Instant) {
+        defer { reschedule(now: now) }
         guard isUp else {
             links.remove(peer)
             return
@@ -16,7 +17,6 @@ extension Membership {
             return
         }
         table.update(index) { $0.retry.expedite(to: now) }
-        schedule(now: now)
     }
 
     /// Handles one message from a member's stream, which the caller has already accepted. Safe for

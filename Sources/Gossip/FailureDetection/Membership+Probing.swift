@@ -98,7 +98,9 @@ extension Membership {
                 bareBody(.nack(nonce: relay.originNonce)), .nack(nonce: 0), to: relay.origin,
                 limit: relay.limit, into: &effects)
         }
-        for probe in probing.takeFailed(by: now) {
+        let failed = probing.inFlight.filter { $0.deadline + grace(for: $0.target) <= now }
+        for probe in failed { _ = probing.complete(probe.nonce) }
+        for probe in failed {
             statistics.failedProbes += 1
             adjustLocalHealth(probe.healthPenalty)
             markSuspect(probe.target, now: now, into: &effects)

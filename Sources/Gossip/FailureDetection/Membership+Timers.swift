@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 extension Membership {
     /// Returns the earliest pending deadline. It is derived from the current state, so no timer has
@@ -7,7 +7,7 @@ extension Membership {
         var wake = Instant.distantFuture
         if !isDrained && !isIsolated { wake = min(wake, nextGossip) }
         guard !hasLeft else { return wake }
-        wake = min(wake, probing.wake, nextSeedContact, nextMemberDeadline)
+        wake = min(wake, probing.wake(grace: grace(for:)), nextSeedContact, nextMemberDeadline)
         if let replacement { wake = min(wake, replacement.due) }
         if !isIsolated { wake = min(wake, probing.next) }
         return wake
@@ -33,8 +33,9 @@ extension Membership {
         switch table.peers[index].liveness {
         case .alive: .distantFuture
         case .suspect:
-            table.peers[index].suspicion?.deadline(otherAliveCount: otherAliveCount)
-                ?? .distantFuture
+            table.peers[index].suspicion.map {
+                $0.deadline(otherAliveCount: otherAliveCount) + grace(for: table.peers[index].id)
+            } ?? .distantFuture
         case .dead: min(table.peers[index].retry.next, removalTime(at: index))
         case .left: table.peers[index].id == id ? .distantFuture : removalTime(at: index)
         }
@@ -64,6 +65,31 @@ extension Membership {
                 }
             }
         }
+    }
+
+    /// The extra time that a running peer gets to reply while this node is short of CPU time. A
+    /// peer with more work on the same machine is late by a multiple of this node's delay.
+    package var gracePeriod: Duration {
+        guard configuration.lifeguard.contains(.probe) else { return .zero }
+        let limit = configuration.probeInterval * configuration.suspicionMultiplier
+        return min(schedulingDelay.longest * 32, limit * (health.limit - 1))
+    }
+
+    /// A slow process keeps its connections and a crashed one does not, so the grace period does
+    /// not delay the detection of a crashed process.
+    func grace(for member: NodeID) -> Duration { links.contains(member) ? gracePeriod : .zero }
+
+    /// Records that a timer of this node has fired `delay` after it was due.
+    package mutating func recordSchedulingDelay(_ delay: Duration, now: Instant) {
+        let before = schedulingDelay.longest
+        schedulingDelay.record(delay, at: now)
+        if schedulingDelay.longest != before { reschedule(now: now) }
+    }
+
+    /// Recomputes the deadlines after the grace period of any member has changed.
+    mutating func reschedule(now: Instant) {
+        cachedMemberDeadline = nil
+        schedule(now: now)
     }
 
     /// Detects that this process was paused, from a call that comes more than one probe timeout

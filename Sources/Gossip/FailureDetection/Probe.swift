@@ -43,9 +43,9 @@ struct ProbeTracker: Sendable {
     var next: Instant = .distantFuture
 
     /// The earliest deadline of any in-flight probe or relayed ping.
-    var wake: Instant {
-        let first = inFlight.reduce(.distantFuture) {
-            min($0, $1.indirectAt ?? $1.deadline, $1.deadline)
+    func wake(grace: (NodeID) -> Duration) -> Instant {
+        let first = inFlight.reduce(Instant.distantFuture) {
+            min($0, $1.indirectAt ?? $0, $1.deadline + grace($1.target))
         }
         return relays.reduce(first) { min($0, $1.nackAt ?? $0) }
     }
@@ -82,12 +82,6 @@ struct ProbeTracker: Sendable {
             inFlight[index].nacks < inFlight[index].intermediaries
         else { return }
         inFlight[index].nacks += 1
-    }
-
-    /// Removes and returns the probes that reached their deadline without an ack.
-    mutating func takeFailed(by now: Instant) -> [Probe] {
-        defer { inFlight.removeAll { $0.deadline <= now } }
-        return inFlight.filter { $0.deadline <= now }
     }
 
     /// Returns the probes that are due for indirect probing. Each is returned only once.

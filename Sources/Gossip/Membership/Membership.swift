@@ -39,6 +39,7 @@ package struct Membership: Sendable {
     var links: Set<NodeID> = []
     /// This node's Lifeguard local health multiplier.
     package internal(set) var health: LocalHealth
+    var schedulingDelay = SchedulingDelay()
     var hasStarted = false
     /// When `start` was called.
     var startTime = Instant.distantFuture

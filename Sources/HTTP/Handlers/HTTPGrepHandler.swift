@@ -32,6 +32,7 @@ struct HTTPGrepHandler: HTTPHandler {
             return handler.endBody(&call, &node, &output)
         }
         var query = parsed.query
+        query.renewsTimeout = parsed.timeout == nil
         query.restriction = call.caller.grepRestriction
         encoder = GrepJSONLinesEncoder(query.output, includesTimes: parsed.includesTimes)
         encoder.grouping = query.grouping

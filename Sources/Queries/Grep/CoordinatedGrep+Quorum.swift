@@ -7,8 +7,6 @@ import GrepvineSearch
 /// therefore all cover the remaining keys, and a partition has its quorum if enough distinct owners
 /// were assigned it since its owners last changed.
 extension CoordinatedGrep {
-    var isAtQuorum: Bool { query.consistency == .quorum }
-
     /// The owners that count towards the quorum of a partition, apart from the search `ignored`.
     func voters(of partition: Partition, in topology: Topology, ignoring ignored: UInt64?)
         -> [NodeID]

@@ -51,7 +51,9 @@ package struct CoordinatedGrep {
     /// The position at which this page starts; nil for the first page.
     let start: GrepPosition?
     let session: UInt64
-    let deadline: Instant
+    var deadline: GrepDeadline
+    /// Whether a quorum of each partition is searched, as the query asks or after `raiseToQuorum`.
+    private(set) var isAtQuorum: Bool
     var sources: [ReplicaSearch] = []
     var merger: HitMerger
     /// At QUORUM, the merged hits that have not been returned yet.
@@ -96,11 +98,12 @@ package struct CoordinatedGrep {
     var lastReply: Instant
 
     init(
-        query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: Instant,
+        query: GrepQuery, start: GrepPosition? = nil, session: UInt64, deadline: GrepDeadline,
         batchDocuments: Int, hashSeed: UInt64 = 0, now: Instant
     ) {
         self.query = query
         self.start = start
+        isAtQuorum = query.consistency == .quorum
         counts = CountTable(seed: hashSeed)
         merger = HitMerger(sources: 0, order: query.order)
         self.session = session
@@ -113,6 +116,17 @@ package struct CoordinatedGrep {
     mutating func add(_ source: ReplicaSearch) {
         sources.append(source)
         merger.addSource()
+    }
+
+    /// Abandons all searches, so that searches at QUORUM can continue after the last hit. A count
+    /// starts again, because it has merged groups instead of keys and has returned nothing.
+    mutating func raiseToQuorum(hashSeed: UInt64) {
+        isAtQuorum = true
+        for index in sources.indices { abandon(index) }
+        guard query.grouping != nil else { return }
+        (sources, merger) = ([], HitMerger(sources: 0, order: query.order))
+        counts = CountTable(seed: hashSeed)
+        (collectedBytes, reservedBytes) = (0, 0)
     }
 
     mutating func markMissing(_ partitions: PartitionSet, _ reason: GrepSummary.IncompleteReason) {
@@ -133,7 +147,7 @@ package struct CoordinatedGrep {
         if let last = batch.hits.lastPosition(in: query.order) { sources[index].last = last }
         merger.append(batch.hits, from: index)
         sources[index].neededBytes = batch.neededBytes
-        if batch.neededBytes == 0, !query.sumsAtOwners,
+        if batch.neededBytes == 0, isAtQuorum || !query.sumsAtOwners,
             (1...Self.batchBytes).contains(batch.hits.memory)
         {
             sources[index].allowance = min(sources[index].allowance, SearchTask.maxPrefetchBytes)
@@ -157,7 +171,8 @@ package struct CoordinatedGrep {
     func query(about partitions: PartitionSet) -> GrepQuery {
         var query = query
         query.restriction = query.scope.map(GrepRestriction.init(onReplicas:))
-        query.partitions = nil
+        (query.partitions, query.renewsTimeout) = (nil, false)
+        if isAtQuorum { query.consistency = .quorum }
         query.prepareForCounting()
         query.atLeast.removeAll { !partitions.contains(Partition(of: $0.key)) }
         return query

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineGossip
 package import GrepvineReplication
 import GrepvineScan
 import GrepvineSearch
@@ -80,7 +81,7 @@ extension GrepCoordinator {
                 return partitions.contains(Partition(of: hit.key))
                     && after?.precedes(GrepPosition(key: hit.key, rank: rank)) != false
             }
-            send(message, as: search, to: owner, until: stream.deadline, &context)
+            send(message, as: search, to: owner, until: stream.deadline.latest, &context)
         }
     }
 
@@ -90,7 +91,7 @@ extension GrepCoordinator {
         with owner: NodeID, for id: UInt64, _ context: borrowing NodeContext
     ) -> Instant {
         let end = context.now.instant + context.timeouts.operation
-        return owner == context.id ? max(end, streams[id]?.deadline ?? end) : end
+        return owner == context.id ? max(end, streams[id]?.deadline.latest ?? end) : end
     }
 
     private mutating func send(
@@ -124,6 +125,7 @@ extension GrepCoordinator {
             return fail(search: search, because: reason, &context, replica)
         }
         streams[id]?.receive(batch, from: index, now: context.now.instant)
+        streams[streams[id]?.confirming?.grep ?? id]?.deadline.recordProgress()
         resolveHedge(id, index, batch, &context, replica)
         if source.hedgeOf == nil {
             reassign(batch.skipped.unavailable, of: source, at: epoch, for: id, &context, replica)
@@ -146,6 +148,62 @@ extension GrepCoordinator {
             skipped.stale, after: source.last, attempts: source.attempts.stale(source.owner),
             for: id,
             &context, replica)
+    }
+
+    /// Fails the searches whose batch is overdue. An owner that still sends other frames is only
+    /// slow, so unless others can take over, the grep waits until the owner closes the search.
+    mutating func failOverdueSearches(
+        of id: UInt64, _ context: inout NodeContext, _ replica: borrowing LocalReplica
+    ) {
+        let grace = context.gossip.gracePeriod
+        for source in streams[id]?.sources ?? []
+        where source.isWaiting && source.deadline <= context.linkTime(of: source.owner) - grace {
+            guard let stream = streams[id] else { return }
+            let isSlow =
+                context.timeSinceLastFrame(from: source.owner) < context.timeouts.operation + grace
+                && context.now.instant < source.requestedAt + context.timeouts.idleStream
+            let excluded = source.attempts.all + [source.owner] + doubtfulMembers(context)
+            let others = replacements(
+                for: source, of: stream, excluding: excluded, context, replica)
+            if isSlow, others == nil { continue }
+            fail(search: source.search, &context, replica)
+        }
+    }
+
+    /// The members that may be unable to search: the unreachable, suspected and recovering ones.
+    func doubtfulMembers(_ context: borrowing NodeContext) -> [NodeID] {
+        (context.topology?.members ?? []).map(\.id).filter { id in
+            let member = context.gossip.member(id)
+            return id != context.id && !context.isReachable(id) || member?.liveness == .suspect
+                || member?.metadata.recovering ?? 0 > 0
+        }
+    }
+
+    /// Assigns the partitions of a search to other owners. Returns nil unless that covers all.
+    func replacements(
+        for source: CoordinatedGrep.ReplicaSearch, of stream: CoordinatedGrep, excluding: [NodeID],
+        _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> [NodeID: PartitionSet]? {
+        let (assignments, missing) =
+            stream.isAtQuorum
+            ? assignQuorums(
+                source.partitions, of: stream, excluding: excluding, replacing: source.search,
+                context, replica)
+            : assign(source.partitions, excluding: excluding, context, replica)
+        return missing.isEmpty ? assignments : nil
+    }
+
+    /// Keeps replicas from closing their searches as idle while the grep waits for memory or for a
+    /// slower replica. A request for a batch that has been sent has no other effect.
+    mutating func keepSearchesOpen(of id: UInt64, _ context: inout NodeContext) {
+        let now = context.now.instant
+        for (index, source) in (streams[id]?.sources ?? []).enumerated()
+        where !source.isWaiting && !source.isFinished
+            && source.requestedAt + context.timeouts.idleStream / 4 <= now
+        {
+            streams[id]?.sources[index].requestedAt = now
+            _ = context.send(GrepNextMessage(batch: 0), source.search, to: source.owner)
+        }
     }
 
     /// Handles a failed search by resuming it on other owners after the last key that it delivered

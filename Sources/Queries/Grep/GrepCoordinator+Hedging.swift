@@ -16,14 +16,9 @@ extension GrepCoordinator {
         for source in stream.slowSources(minDelay: minDelay, now: context.now.instant) {
             guard streams[id]?.mayHedge(source) == true else { continue }
             let attempts = source.attempts.failed(slow.map(\.owner))
-            let (assignments, missing) =
-                stream.isAtQuorum
-                ? assignQuorums(
-                    source.partitions, of: stream, excluding: attempts.all,
-                    replacing: source.search, context, replica)
-                : assign(source.partitions, excluding: attempts.all, context, replica)
-            // A hedge that covers only some of the partitions could not replace the slow search.
-            guard missing.isEmpty, !assignments.isEmpty else { continue }
+            let assignments = replacements(
+                for: source, of: stream, excluding: attempts.all, context, replica)
+            guard let assignments, !assignments.isEmpty else { continue }
             guard hedging.budget.tryAcquire() else {
                 context.metrics.grep.hedgesDenied += 1
                 continue

@@ -36,8 +36,7 @@ extension GrepCoordinator {
         context.budget.hold(memory(of: holder.number).held, for: holder)
     }
 
-    /// Keeps the searches of a waiting grep open, and frees the memory of an idle grep that keeps
-    /// others waiting.
+    /// Frees the memory of an idle grep that keeps others waiting.
     mutating func checkMemory(of id: UInt64, _ context: inout NodeContext) {
         guard let holder = memoryHolder(of: id), let grep = streams[holder.number] else { return }
         let (now, timeout) = (context.now.instant, ClientEviction.stallTimeout)
@@ -48,9 +47,6 @@ extension GrepCoordinator {
             context.budget.release(holder)
             restartLargeSearches(of: id, &context)
         } else if context.budget.isWaiting(holder) {
-            for source in streams[id]?.sources ?? [] where !source.isWaiting && !source.isFinished {
-                _ = context.send(GrepNextMessage(batch: 0), source.search, to: source.owner)
-            }
             guard mayExceed(context.budget, for: grep.session) else { return }
             context.budget.release(holder)
             for part in parts(of: holder.number) { streams[part]?.grantMissingBytes() }

@@ -1,5 +1,6 @@
 import GrepvineDistCore
 package import GrepvineReplication
+import GrepvineStorage
 
 /// Waiting for replicas that have missed writes or lack a version that the client has already seen
 /// (rule G4).
@@ -53,10 +54,40 @@ extension GrepCoordinator {
             let source = streams[id]?.sources[index]
         else { return }
         streams[id]?.end(index)
-        self.search(
-            source.partitions, after: source.last, onAllOwners: source.resumesOnAllOwners,
-            attempts: source.attempts, for: id, &context,
-            replica)
+        if let stream = streams[id], prefersQuorum(for: source, of: stream, context) {
+            cancelSearches(stream.sources.filter { !$0.isFinished }, &context)
+            for source in stream.sources { streamIDBySearch[source.search] = nil }
+            streams[id]?.raiseToQuorum(hashSeed: replica.store.configuration.seed)
+            context.metrics.grep.quorumGreps += 1
+            let partitions = stream.query.partitions ?? PartitionSet(Partition.all)
+            self.search(partitions, after: nil, for: id, &context, replica)
+        } else {
+            self.search(
+                source.partitions, after: source.last, onAllOwners: source.resumesOnAllOwners,
+                attempts: source.attempts, for: id, &context, replica)
+        }
         pump(id, &context, replica)
+    }
+
+    /// Whether a grep at ONE should continue at QUORUM instead of retrying a deferred search. Nodes
+    /// that keep stalling may never know that they have caught up, but a quorum of them has every
+    /// acknowledged write (rule G5). It scans more, so a grep with a byte limit stays at ONE.
+    private func prefersQuorum(
+        for deferred: CoordinatedGrep.ReplicaSearch, of stream: CoordinatedGrep,
+        _ context: borrowing NodeContext
+    ) -> Bool {
+        // A quorum is no more likely than one owner to have a version that the client requires.
+        var behind = deferred.partitions
+        for seen in stream.query.atLeast { behind.remove(Partition(of: seen.key)) }
+        guard deferred.attempts.staleSince != nil, !behind.isEmpty, !stream.isAtQuorum,
+            !stream.query.options.searchesAllOwners, stream.missing.isEmpty,
+            maxBytes(for: stream.query, context) == nil, let topology = context.topology
+        else { return false }
+        // Without a quorum of every partition, stale hits are better than none.
+        let doubtful = Set(doubtfulMembers(context))
+        return Partition.all.allSatisfy {
+            topology.owners(of: $0).count { !doubtful.contains($0) }
+                >= topology.repliesNeeded(at: .quorum, for: $0)
+        }
     }
 }

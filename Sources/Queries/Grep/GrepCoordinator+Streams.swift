@@ -40,8 +40,9 @@ extension GrepCoordinator {
         context.metrics.grep.greps += 1
         if query.consistency == .quorum { context.metrics.grep.quorumGreps += 1 }
         let id = context.nextID()
-        let end =
-            context.now.instant + min(deadline ?? context.timeouts.grep, .seconds(600))
+        let end = GrepDeadline(
+            timeout: deadline ?? context.timeouts.grep, isRenewable: query.renewsTimeout,
+            now: context.now.instant)
         var stream = CoordinatedGrep(
             query: query, start: start, session: request.session, deadline: end,
             batchDocuments: 2 * context.limits.searchBatchSize,
@@ -92,6 +93,7 @@ extension GrepCoordinator {
         }
         streams[id]?.pendingRequest = request
         streams[id]?.lastUse = context.now.instant
+        streams[id]?.deadline.renew(at: context.now.instant)
         if let lastReply = streams[id]?.lastReply {
             streams[id]?.batchLimit.record(delay: context.now.instant - lastReply)
         }
@@ -133,7 +135,7 @@ extension GrepCoordinator {
             closeStream(id, &context)
             return context.reply(finalResponse(of: stream, id, hits, &context), to: request)
         }
-        if !hits.isEmpty {
+        if !hits.isEmpty || stream.deadline.isRenewalDue(at: context.now.instant) {
             streams[id]?.pendingRequest = nil
             streams[id]?.lastReply = context.now.instant
             context.reply(.hits(GrepBatch(stream: id, hits: hits)), to: request)
@@ -205,14 +207,14 @@ extension GrepCoordinator {
         {
             return closeStream(id, &context)
         }
-        if stream.deadline <= context.now.instant, stream.pendingRequest != nil {
+        if stream.deadline.isRenewalDue(at: context.now.instant) {
+            pump(id, &context, replica)
+        } else if stream.deadline.current <= context.now.instant, stream.pendingRequest != nil {
             streams[id]?.stop()
             return pump(id, &context, replica)
         }
-        for source in stream.sources
-        where source.isWaiting && source.deadline <= context.linkTime(of: source.owner) {
-            fail(search: source.search, &context, replica)
-        }
+        failOverdueSearches(of: id, &context, replica)
+        keepSearchesOpen(of: id, &context)
         if context.budget.hasWaiters { checkMemory(of: id, &context) }
         hedge(id, &context, replica)
         scheduleTimer(id, &context)
@@ -222,7 +224,7 @@ extension GrepCoordinator {
         guard let stream = streams[id] else { return }
         let slow = stream.nextHedgeTime(minDelay: context.timeouts.grepHedge) ?? .distantFuture
         let times = [
-            context.now.instant + context.timeouts.retry, stream.deadline, slow,
+            context.now.instant + context.timeouts.retry, stream.deadline.current, slow,
         ]
         guard let wakeTime = times.filter({ $0 > context.now.instant }).min() else { return }
         context.timers.add(.grepStream(id), due: wakeTime)

@@ -65,7 +65,7 @@ package struct GrepCursor: Equatable {
         var query = query
         (query.limit, query.cursor) = (nil, nil)
         (query.maxBytes, query.maxReplyBytes) = (nil, nil)
-        query.atLeast = []
+        (query.atLeast, query.renewsTimeout) = ([], false)
         let anyTime = WallTime(milliseconds: 1)
         query.filter.resolveAges(at: anyTime)
         if query.filter.notBefore != nil { query.filter.notBefore = anyTime }

@@ -162,9 +162,9 @@ extension Duration {
 
 extension ClockSkewMonitor {
     /// A warning about members that gossip reports as alive, but that this node has not heard from
-    /// for five seconds; nil if there are none.
+    /// for five seconds and the grace period; nil if there are none.
     package func connectivityWarning(_ context: borrowing NodeContext) -> String? {
-        let (now, threshold) = (context.now.instant, Duration.seconds(5))
+        let (now, threshold) = (context.now.instant, .seconds(5) + context.gossip.gracePeriod)
         let unreachable = context.peers.all.filter { peer in
             guard peer.liveness == .alive, context.topology?.member(peer.id) != nil else {
                 return false

@@ -120,10 +120,15 @@ package struct ClusterTime: Sendable {
         // uncertain. Accept it only if cluster time is still unknown after the confirmation period.
         let isLate = now - sentAt > Self.tolerance * 2
         guard !isLate || !isKnown && now - startedAt >= Self.confirmationPeriod else { return }
-        let middle = sentAt + (now - sentAt) / 2
+        // The peer read its clock at some time during the round trip. Of a long one, assume the
+        // time that best fits the local clock, so that delay alone is never taken for skew.
+        func offset(of wall: WallTime) -> Int64 {
+            guard isLate else { return Self.offset(wall, sentAt + (now - sentAt) / 2) }
+            return min(max(localOffset, Self.offset(wall, now)), Self.offset(wall, sentAt))
+        }
         let clock = PeerClock(
-            wall: Self.offset(reading.wall, middle),
-            clusterTime: reading.clusterTime.map { Self.offset($0, middle) }, receivedAt: now)
+            wall: offset(of: reading.wall), clusterTime: reading.clusterTime.map(offset(of:)),
+            receivedAt: now)
         peers[peer] = clock
         if !isKnown, let clusterTime = clock.clusterTime { adopt(clusterTime) }
         evaluate(at: now)

@@ -328,8 +328,8 @@ public struct NodeTimeouts: Sendable {
     public var operation = Duration.seconds(5)
     /// The interval after which a request to an unresponsive replica is retried. Default: 500 ms.
     public var retry = Duration.milliseconds(500)
-    /// The time limit for a grep whose client sets no deadline. Capped at 10 minutes. Default: 30
-    /// seconds.
+    /// The time after which a grep whose client sets no deadline stops if it makes no progress.
+    /// Capped at 10 minutes. Default: 30 seconds.
     public var grep = Duration.seconds(30)
     /// The minimum wait for a replica's grep results before other replicas are asked too. The wait
     /// is longer if all replicas are slow. Default: 1 second.

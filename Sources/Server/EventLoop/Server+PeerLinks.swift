@@ -2,6 +2,7 @@ import CPOSIX
 import GrepvineDistCore
 import GrepvineEngine
 import GrepvineFrontends
+import GrepvineGossip
 import GrepvineReplication
 import GrepvineTransport
 
@@ -209,7 +210,8 @@ extension Server {
             return closeSession(session)
         }
         if let peer = session.link?.peer {
-            links[peer]?.deadline = now.instant + PeerLink.handshakeTimeout
+            links[peer]?.deadline =
+                now.instant + PeerLink.handshakeTimeout + node.gossip.gracePeriod
         }
         session.link?.sendHello(node: node, output: &session.connection.output)
         markDirty(session)

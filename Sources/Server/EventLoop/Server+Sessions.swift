@@ -104,6 +104,7 @@ extension Server {
         if session.admissionDeadline != nil, !admit(session, after: outcome) { return }
         switch outcome {
         case .read:
+            refreshStaleClock()
             if session.prepare(node: node, into: &prefetches) {
                 return sessionsWithInput.append(session)
             }
@@ -118,6 +119,15 @@ extension Server {
         case .failed: return closeSession(session)
         }
         markDirty(session)
+    }
+
+    /// Reads the clocks again in a long loop iteration. Input that was sent after the iteration
+    /// began would otherwise seem to come from a clock that is ahead (rule V3).
+    private func refreshStaleClock() {
+        guard SystemClock.instant().nanoseconds - now.instant.nanoseconds > 50_000_000 else {
+            return
+        }
+        now = node.advanceClock(SystemClock.now())
     }
 
     /// Re-arms the socket if this read may have left data or an end of file unread, because

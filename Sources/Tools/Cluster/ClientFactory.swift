@@ -28,10 +28,13 @@ package struct ClientFactory: Sendable {
         case "grep", "keys", "backup create", "export":
             configuration.grepTimeout = values.duration("timeout")
         // Here `--timeout` bounds the entire wait; each request keeps the default timeout.
-        case "await-sync", "jobs wait", "watch": break
-        case _ where Setting.rebalanceCommands.contains(name): break
+        case "await-sync", "jobs wait", "watch": return
+        case _ where Setting.rebalanceCommands.contains(name): return
         default: configuration.timeout = values.duration("timeout")
         }
+        // A slow node is also slow to answer the handshake. The seeds share a third of the time.
+        let share = values.duration("timeout") / (3 * max(1, configuration.seeds.count))
+        configuration.connectTimeout = max(configuration.connectTimeout, min(share, .seconds(10)))
     }
 
     /// Returns the files that the TLS flags name, or nil if none is given. With `--token` or

@@ -67,7 +67,7 @@ struct GrepRun {
         var summary = GrepSummary()
         let start = CurrentProcess.monotonicNanoseconds
         var bytes: [UInt8] = []
-        for try await event in client.grep(request.query) {
+        for try await event in client.grep(request.query, timeout: request.timeout) {
             switch event {
             case .hit(let hit):
                 printer.print(hit, to: &bytes)

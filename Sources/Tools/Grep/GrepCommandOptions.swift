@@ -10,6 +10,8 @@ struct GrepCommandOptions {
     let isQuiet: Bool
     /// The local files to search; nil for a cluster search.
     let files: FileSelection?
+    /// The time limit for the entire search; nil to continue while it makes progress.
+    let timeout: Duration?
 
     private static let clusterFlags = [
         "cursor", "max-bytes", "max-reply-bytes", "consistency", "db", "explain", "at-least",
@@ -34,6 +36,7 @@ struct GrepCommandOptions {
         } else if !arguments.isEmpty || values.isGiven("regexp") || values.isGiven("file") {
             throw CommandError("--unreadable takes no pattern")
         }
+        timeout = values.givenTimeout
         isQuiet = values.toggle("quiet") && !values.toggle("stats")
         if values.toggle("files") {
             guard values.optionalInteger("limit") == nil else {

@@ -5,10 +5,11 @@ import GrepvineSearch
 /// Implements `grep --explain`: prints the trigram query plan and each node's search statistics.
 struct GrepExplanation {
     private let query: GrepQuery
+    private let timeout: Duration?
     private let console: Console
 
     init(_ request: GrepCommandOptions, _ console: Console) {
-        query = request.query
+        (query, timeout) = (request.query, request.timeout)
         self.console = console
     }
 
@@ -20,7 +21,7 @@ struct GrepExplanation {
         let start = CurrentProcess.monotonicNanoseconds
         var (documents, lines) = (0, 0)
         var summary = GrepSummary()
-        for try await event in client.grep(query) {
+        for try await event in client.grep(query, timeout: timeout) {
             switch event {
             case .hit(let hit):
                 documents += 1

@@ -17,14 +17,14 @@ struct ChangePreview {
     private let collections: Matches
     private var unreadableKeys: [Key] = []
 
-    init(_ work: GrepJob, _ client: Client) async throws {
-        let all = try await Self.search(work, client)
+    init(_ work: GrepJob, _ client: Client, timeout: Duration?) async throws {
+        let all = try await Self.search(work, client, timeout)
         var collections = Matches()
         // A hit does not include its document's type, so collections take a second search.
         if all.count > 0, work.query.filter.contentType == nil {
             var narrowed = work
             narrowed.query.filter.contentType = .anyCollection
-            collections = try await Self.search(narrowed, client)
+            collections = try await Self.search(narrowed, client, timeout)
         }
         (self.all, self.collections) = (all, collections)
         guard all.unreadableValues > 0 else { return }
@@ -35,8 +35,10 @@ struct ChangePreview {
         listing.query.options = GrepQuery.Options()
         listing.query.filter.jsonPath = nil
         (listing.query.filter.required, listing.query.filter.excluded) = ([], [])
-        unreadableKeys = try await Self.search(listing, client, keeping: Self.maxUnreadableKeys)
-            .keys
+        unreadableKeys = try await Self.search(
+            listing, client, timeout, keeping: Self.maxUnreadableKeys
+        )
+        .keys
     }
 
     /// Previews the deletion of the keys that `--db`, `--prefix` and `--glob` select.
@@ -103,11 +105,13 @@ struct ChangePreview {
         return matches
     }
 
-    private static func search(_ work: GrepJob, _ client: Client, keeping limit: Int = maxKeys)
+    private static func search(
+        _ work: GrepJob, _ client: Client, _ timeout: Duration?, keeping limit: Int = maxKeys
+    )
         async throws -> Matches
     {
         var matches = Matches()
-        for try await event in client.grep(work.searchQuery) {
+        for try await event in client.grep(work.searchQuery, timeout: timeout) {
             switch event {
             case .hit(let hit):
                 guard work.covers(hit.version) else { break }

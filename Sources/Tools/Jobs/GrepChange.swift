@@ -53,7 +53,7 @@ struct GrepChange {
         var work = GrepJob(query, action)
         // The cutoff precedes the count, so the job changes no document that was not counted.
         if !values.toggle("dry-run") { work.cutoff = try await client.jobs(.cutoff).cutoff }
-        let preview = try await ChangePreview(work, client)
+        let preview = try await ChangePreview(work, client, timeout: values.givenTimeout)
         work.expectedCount = preview.count
         if let warning = preview.warning { console.printMessage("grepvine: \(warning)") }
         guard preview.count > 0, !values.toggle("dry-run") else {

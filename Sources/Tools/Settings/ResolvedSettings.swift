@@ -137,6 +137,9 @@ extension ResolvedSettings {
         return !settings.contains { $0.flag == flag && $0.kind == .toggle } || toggle(flag)
     }
 
+    /// The `--timeout` on the command line; nil if the default applies.
+    var givenTimeout: Duration? { isGiven("timeout") ? duration("timeout") : nil }
+
     /// Throws if `flag` is given together with one of `others`.
     func refuse(_ others: [String], with flag: String) throws(CommandError) {
         guard isGiven(flag), let other = others.first(where: isGiven) else { return }

@@ -78,6 +78,7 @@ struct TopologyWatcher {
         var (progress, throttle) = (RebalanceProgress(), ProgressThrottle())
         var last: (report: TopologyReport?, at: Duration) = (nil, elapsed)
         while true {
+            let askedAt = elapsed
             if let report = try await fetchIfAvailable(
                 silentSince: last.at, hasReport: last.report != nil)
             {
@@ -90,7 +91,9 @@ struct TopologyWatcher {
                 }
             }
             if isExpired, let report = last.report { return (report, false) }
-            try await Task.sleep(for: Self.pollInterval)
+            // A report can plan an entire join, so constant polls would keep a slow node from it.
+            let pause = min((elapsed - askedAt) * 2, requestTimeout ?? client.configuration.timeout)
+            try await Task.sleep(for: max(Self.pollInterval, pause))
         }
     }
 

@@ -23,7 +23,7 @@ struct FeedOptions {
         }
         self.start = (try cursorFile?.read() ?? given).map(GrepvineFeedStart.cursor) ?? start
         limit = values.optionalInteger("limit")
-        duration = values.isGiven("timeout") ? values.duration("timeout") : nil
+        duration = values.givenTimeout
         endsWhenCaughtUp = values.toggle("once")
         retryFor = values.duration("retry-for")
     }

@@ -3,8 +3,14 @@ package import GrepvineDistCore
 
 /// Reads the operating system's monotonic and wall clocks.
 package enum SystemClock {
+    /// Reads both clocks, and again if the thread was preempted in between, which would look like a
+    /// step of the wall clock.
     package static func now() -> MonotonicAndWallTime {
-        let (monotonic, nanoseconds) = (instant(), grepvine_wall_time())
+        var monotonic: Instant
+        var nanoseconds: Int64
+        repeat {
+            (monotonic, nanoseconds) = (instant(), grepvine_wall_time())
+        } while instant().nanoseconds - monotonic.nanoseconds > 20_000_000
         let fraction: Int64 = nanoseconds % 1_000_000 * 65_536 / 1_000_000
         return MonotonicAndWallTime(
             instant: monotonic, wall: WallTime(milliseconds: nanoseconds / 1_000_000),

@@ -275,8 +275,8 @@ extension Setting {
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: ["grep"],
-            "Timeout for the entire search. With --follow, the time after which to exit; the"
-                + " default does not apply."),
+            "Timeout for the entire search. The default applies only to a search that makes no"
+                + " progress. With --follow, the time after which to exit, with no default."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(600))),
             default: .text("30s"), .connection, for: ["stats", "top"],
@@ -284,7 +284,7 @@ extension Setting {
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("30s"), .connection, for: keyListingCommands,
-            "Timeout for listing each page of 50,000 keys."),
+            "Time after which a listing of keys stops if it makes no progress."),
         Setting(
             flag: "timeout", .duration(.milliseconds(1)...(.seconds(86_400))),
             default: .text("60s"), .connection, for: ["await-sync"],

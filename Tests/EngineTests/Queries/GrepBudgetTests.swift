@@ -1,5 +1,6 @@
 import GrepvineDistCore
 import GrepvineTransport
+import TestSupport
 import Testing
 
 @testable import GrepvineEngine
@@ -8,7 +9,7 @@ import Testing
 @testable import GrepvineScan
 @testable import NodeTestSupport
 
-@Suite("Grep budgets")
+@Suite("Grep budgets", .long)
 struct GrepBudgetTests {
     private static func node(
         _ configure: (inout NodeConfiguration) -> Void = { _ in }
@@ -198,7 +199,8 @@ struct GrepBudgetTests {
             NodeID(high: 0, low: 1): PartitionSet(),
         ]
         var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 77, deadline: test.now.instant + .seconds(30),
+            query: GrepQuery("needle"), session: 77,
+            deadline: GrepDeadline(timeout: .seconds(30), now: test.now.instant),
             batchDocuments: 512, now: test.now.instant)
         stream.pendingRequest = RequestID(session: 77, number: 1)
         test.node.greps.streams[9] = stream
@@ -221,7 +223,8 @@ struct GrepBudgetTests {
             PartitionSet(Array($0))
         }
         var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 1, deadline: .distantFuture, batchDocuments: 512,
+            query: GrepQuery("needle"), session: 1,
+            deadline: GrepDeadline(timeout: .seconds(30), now: .start), batchDocuments: 512,
             now: .start)
         for (number, half) in halves.enumerated() {
             stream.add(
@@ -245,7 +248,8 @@ struct GrepBudgetTests {
             PartitionSet(Array($0))
         }
         var stream = CoordinatedGrep(
-            query: GrepQuery("needle"), session: 77, deadline: test.now.instant + .seconds(30),
+            query: GrepQuery("needle"), session: 77,
+            deadline: GrepDeadline(timeout: .seconds(30), now: test.now.instant),
             batchDocuments: 512, now: test.now.instant)
         stream.pendingRequest = RequestID(session: 77, number: 1)
         stream.add(

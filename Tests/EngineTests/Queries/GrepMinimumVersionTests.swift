@@ -210,7 +210,8 @@ struct GrepMinimumVersionTests {
         let seen = ["a", "b"].map { GrepQuery.KeyVersion(Key($0), MinimumVersionCase.version(-50)) }
         let owners = (1...3).map { NodeID(high: 0, low: $0) }
         var stream = CoordinatedGrep(
-            query: Self.query(seen), session: 1, deadline: .distantFuture, batchDocuments: 512,
+            query: Self.query(seen), session: 1,
+            deadline: GrepDeadline(timeout: .seconds(30), now: .start), batchDocuments: 512,
             now: .start)
         for (owner, keys) in zip(owners, [["a"], ["b"], ["a", "b", "c"]]) {
             stream.recordKeys(missing: keys.map { Key($0) }, at: owner) { _ in owners }

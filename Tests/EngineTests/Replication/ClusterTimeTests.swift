@@ -58,6 +58,14 @@ struct ClusterTimeTests {
         }
     }
 
+    @Test("a node that gets only late replies takes no delay for skew", arguments: [0, 3600])
+    func onlyLateReplies(_ seconds: Int) {
+        var member = Member(own: .seconds(seconds), others: [.zero, .zero])
+        for _ in 0..<4 { member.pause(for: .seconds(3)) }
+        #expect(member.time.isKnown && member.error().magnitude <= .seconds(3))
+        #expect(member.time.canAssignVersions == (seconds == 0))
+    }
+
     @Test("clock replies that were queued during a pause do not skew cluster time (V3)")
     func lateReplies() {
         var member = Member(own: .seconds(2), others: [.zero, .zero])

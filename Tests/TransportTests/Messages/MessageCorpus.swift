@@ -96,6 +96,7 @@ enum MessageCorpus {
         (query.order, query.filter.before) = (.newestFirst, WallTime(milliseconds: 7))
         query.options.isLiteral = true
         query.options.wholeWords = true
+        query.renewsTimeout = true
         query.output = .lineCounts
         query.contextBefore = 2
         query.contextAfter = 70_000

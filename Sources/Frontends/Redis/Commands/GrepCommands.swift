@@ -30,6 +30,7 @@ enum GrepCommands {
         do throws(GrepOptionError) {
             var grep = try GrepRequestBuilder(command: arguments)
             try grep.restrict(toDatabase: client.state.database)
+            grep.query.renewsTimeout = grep.timeout == nil
             grep.query.restriction = client.caller.grepRestriction
             // The cursor of a truncated reply must have the same bounds as the search.
             grep.query.filter.resolveAges(at: node.now.wall)

@@ -4,7 +4,8 @@ extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
         writeArray(count: GrepQuery.fieldCount)
         write(query.pattern)
-        write(UInt64(query.options.bits | query.target.rawValue << 6))
+        let options = UInt64(query.options.bits | query.target.rawValue << 6)
+        write(options | (query.renewsTimeout ? 256 : 0))
         write(UInt64(query.output.rawValue))
         write(UInt64(query.binary.rawValue))
         write(count: query.contextBefore)
@@ -135,7 +136,7 @@ extension MsgpackReader {
             throw .invalid("an array of \(count) elements")
         }
         var query = GrepQuery(try readString())
-        (query.options, query.target) = try readOptions()
+        try readOptions(into: &query)
         guard let output = GrepQuery.Output(rawValue: try readUInt8()) else {
             throw .invalid("a grep output mode")
         }
@@ -312,14 +313,13 @@ extension MsgpackReader {
 
     /// Reads six bits of grep options, and the target above them. Unknown bits are rejected,
     /// because ignoring them would change the meaning of the query.
-    private mutating func readOptions() throws(MsgpackError) -> (
-        GrepQuery.Options, GrepQuery.Target
-    ) {
+    private mutating func readOptions(into query: inout GrepQuery) throws(MsgpackError) {
         let bits = try readUInt()
-        guard let target = GrepQuery.Target(rawValue: UInt8(clamping: bits >> 6)) else {
+        guard bits < 512, let target = GrepQuery.Target(rawValue: UInt8(bits >> 6 & 3)) else {
             throw .invalid("known grep options")
         }
-        return (GrepQuery.Options(bits: UInt8(bits & 63)), target)
+        (query.options, query.target) = (GrepQuery.Options(bits: UInt8(bits & 63)), target)
+        query.renewsTimeout = bits & 256 != 0
     }
 }
 

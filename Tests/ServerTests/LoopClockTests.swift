@@ -1,0 +1,35 @@
+import Glibc
+import GrepvineDistCore
+import GrepvineTransport
+import Testing
+
+@testable import GrepvineServer
+
+@Suite("The clock of the event loop")
+struct LoopClockTests {
+    @Test("input that arrives during a long iteration is not from the node's future (V3)")
+    func longIteration() throws {
+        var configuration = ServerConfiguration()
+        (configuration.port, configuration.respPort, configuration.httpPort) = (0, 0, nil)
+        configuration.hooks.logger = GrepvineClosureLogger { _ in }
+        let server = try Server(configuration)
+        defer { server.close() }
+        let client = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        defer { close(client) }
+        var address = sockaddr_in()
+        (address.sin_family, address.sin_port) = (sa_family_t(AF_INET), server.respPort.bigEndian)
+        address.sin_addr.s_addr = inet_addr("127.0.0.1")
+        var generic = unsafeBitCast(address, to: sockaddr.self)
+        try #require(connect(client, &generic, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0)
+        // The iteration has lasted this long when the client sends its command.
+        usleep(100_000)
+        let sentAt = SystemClock.instant()
+        try #require(write(client, "PING\r\n", 6) == 6)
+        while server.sessions.values.allSatisfy({ $0.connection.bytesReceived == 0 }) {
+            let count = try server.poller.wait(timeout: .seconds(120))
+            try #require(count > 0)
+            for index in 0..<count { server.handleReadiness(server.poller[index]) }
+        }
+        #expect(server.now.instant >= sentAt)
+    }
+}
