@@ -108,5 +108,6 @@ def test_the_nodes_of_one_process_have_no_data_race(build, reports, new_cluster)
 
 
 def test_the_embedded_node_has_no_data_race(build, reports):
-    require(ROOT / "Tests/Tools/test.sh", build / "debug/race-tests", EMBEDDED_TESTS, timeout=1800)
+    require(ROOT / "Tests/Tools/test.sh", build / "debug/race-tests", EMBEDDED_TESTS, timeout=1800,
+            env=os.environ | {"LONG_TESTS": "1"})
     assert reports() == ""
