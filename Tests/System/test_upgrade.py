@@ -11,22 +11,14 @@ from harness import BINARY, ROOT, call, repeating, require, run, wait_until
 COUNTERS = 16
 
 
-def release_commit():
-    """Returns the latest tag, or else the commit of the latest release report, or else None."""
-    for query in (["describe", "--tags", "--abbrev=0"],
-                  ["log", "-1", "--format=%H", "--", "docs/internals/release-report.md"]):
-        code, output = run("git", "-C", ROOT, *query)
-        if code == 0 and output:
-            return output.strip()
-
-
 @pytest.fixture
 def old():
-    """The binary that OLD names, or else that of the latest release."""
+    """The binary that OLD names, or else that of the latest tag, or else the current one."""
     if os.environ.get("OLD"):
         return ROOT / os.environ["OLD"]
-    commit = release_commit()
-    if not commit or not require(
+    code, tag = run("git", "-C", ROOT, "describe", "--tags", "--abbrev=0")
+    commit = tag.strip()
+    if code or not require(
             "git", "-C", ROOT, "diff", "--name-only", commit, "--", "Sources", "Package.swift"):
         return BINARY
     require("git", "clone", "--no-checkout", ROOT, "old")

@@ -70,7 +70,8 @@ final class StateFile {
         else { throw DataDirectoryError.corrupt(path) }
         throw DataDirectoryError(
             description: "\(path) has the format \(String(decoding: format, as: UTF8.self)) of"
-                + " another release; start the node with that release")
+                + " another release, and was not changed; to convert the data, run `grepvine backup"
+                + " create` with that release, and `grepvine restore` into a new cluster")
     }
 
     func write(_ state: PersistedNodeState) throws(DataDirectoryError) {

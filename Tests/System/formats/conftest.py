@@ -9,7 +9,15 @@ import pytest
 from .observations import FIXTURES
 
 
-@pytest.fixture(scope="session", params=sorted(path.name for path in FIXTURES.iterdir()))
+def pytest_generate_tests(metafunc):
+    """Runs a test for each recording. A test marked `published` leaves out 0.1.0."""
+    if "release" in metafunc.fixturenames:
+        omitted = {"0.1.0"} if metafunc.definition.get_closest_marker("published") else set()
+        names = sorted({path.name for path in FIXTURES.iterdir()} - omitted)
+        metafunc.parametrize("release", names, indirect=True, scope="session")
+
+
+@pytest.fixture(scope="session")
 def release(request, tmp_path_factory):
     """The members of a release's facts.json, with its `name` and the `path` of its files."""
     path = tmp_path_factory.mktemp("recording")

@@ -72,6 +72,7 @@ def test_an_export_is_imported(release, new_cluster):
     assert_has_keys(node, release)
 
 
+@pytest.mark.published
 def test_cursors_and_session_tokens_are_accepted(release, resume):
     [node] = resume("stopped")
     assert {target: page(node, target)[0] for target in release.pages} == release.pages
@@ -83,6 +84,7 @@ def test_cursors_and_session_tokens_are_accepted(release, resume):
     assert node.get(**read) == "value"
 
 
+@pytest.mark.published
 def test_version_lists_the_recorded_formats(release):
     current = json.loads(require(BINARY, "version", "--json"))
     for field in "protocolVersions", "diskFormats", "backupFormats":
@@ -106,6 +108,7 @@ def test_a_node_refuses_an_unknown_format_and_keeps_its_data(unpack, pattern):
     before = contents()
     code, output = run(*node.command)
     assert code == 2 and str(path) in output
+    assert pattern != "state" or "grepvine backup create" in output
     assert contents() == before
 
 
