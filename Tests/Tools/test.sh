@@ -37,7 +37,7 @@ run_matching() {
     else
         echo "FAIL $name, with status $?; the log is $log" | tee "$log.failure"
         # After a crash or a timeout, the last test that started is the cause.
-        { grep -a -m 40 -E '✘|↳|Fatal error|Program crashed' "$log"; grep -a '◇ Test' "$log" | tail -n 1; } |
+        { grep -a -m 40 -E '✘|↳|Fatal|crashed:' "$log"; grep -a '◇ Test' "$log" | tail -n 1; } |
             cut -c -1000 >> "$log.failure"
     fi
 }
