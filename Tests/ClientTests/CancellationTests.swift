@@ -33,7 +33,9 @@ struct CancellationTests {
         let cluster = try FakeCluster(1)
         defer { cluster.stop() }
         cluster.holdData()
-        let configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        var configuration = ClientConfiguration.untimed(seeds: cluster.seeds)
+        // The node ignores direct reads, so those calls must fall back to a request.
+        configuration.ownerTimeout = .milliseconds(250)
         try await withClient(configuration) { client in
             let task = Task { await throwsCancellation { try await call(client) } }
             await cluster.nodes[0].data(1)
