@@ -101,8 +101,8 @@ struct MessageTests {
         }
     }
 
-    /// The number of fuzz iterations. Raise it for long runs: `GREPVINE_FUZZ=10000000 swift test
-    /// --filter MessageTests`.
+    /// The number of fuzz iterations. Raise it for long runs:
+    /// `GREPVINE_FUZZ=10000000 make test ONLY=EngineTests.MessageTests`.
     private static let rounds = getenv("GREPVINE_FUZZ").flatMap { Int(String(cString: $0)) } ?? 5000
 
     @Test(

@@ -171,8 +171,8 @@ struct CodecTests {
         return node
     }
 
-    /// The number of fuzzing rounds. For a long run: `GREPVINE_FUZZ=10000000 swift test --filter
-    /// CodecTests`.
+    /// The number of fuzzing rounds. For a long run:
+    /// `GREPVINE_FUZZ=10000000 make test ONLY=GossipTests.CodecTests`.
     static var rounds: Int {
         guard let text = unsafe getenv("GREPVINE_FUZZ") else { return 5_000 }
         return unsafe Int(String(cString: text)) ?? 5_000

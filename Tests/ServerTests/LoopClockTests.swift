@@ -22,7 +22,8 @@ struct LoopClockTests {
         var generic = unsafeBitCast(address, to: sockaddr.self)
         try #require(connect(client, &generic, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0)
         // The iteration has lasted this long when the client sends its command.
-        usleep(100_000)
+        server.now = MonotonicAndWallTime(
+            instant: server.now.instant - .seconds(1), wall: server.now.wall)
         let sentAt = SystemClock.instant()
         try #require(write(client, "PING\r\n", 6) == 6)
         while server.sessions.values.allSatisfy({ $0.connection.bytesReceived == 0 }) {

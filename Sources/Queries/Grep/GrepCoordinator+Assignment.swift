@@ -196,6 +196,8 @@ extension GrepCoordinator {
     /// Keeps replicas from closing their searches as idle while the grep waits for memory or for a
     /// slower replica. A request for a batch that has been sent has no other effect.
     mutating func keepSearchesOpen(of id: UInt64, _ context: inout NodeContext) {
+        // A follower that has stopped reading must not hold the replicas' snapshots.
+        guard streams[streams[id]?.confirming?.grep ?? id]?.pendingRequest != nil else { return }
         let now = context.now.instant
         for (index, source) in (streams[id]?.sources ?? []).enumerated()
         where !source.isWaiting && !source.isFinished

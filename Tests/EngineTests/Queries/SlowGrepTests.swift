@@ -65,6 +65,24 @@ struct SlowGrepTests {
         #expect(result.isComplete && result.keys == ["k"])
     }
 
+    @Test("idle searches are kept open only while the reader waits", arguments: [false, true])
+    func keepalive(_ isReaderWaiting: Bool) {
+        let cluster = ThreeNodeCluster()
+        let (test, now) = (cluster.nodes[0], cluster.nodes[0].now.instant)
+        var stream = CoordinatedGrep(
+            query: GrepQuery("needle"), session: 1,
+            deadline: GrepDeadline(timeout: .seconds(30), now: now), batchDocuments: 512, now: now)
+        stream.add(
+            CoordinatedGrep.ReplicaSearch(
+                owner: cluster.nodes[1].node.id, partitions: PartitionSet(), search: 2,
+                isWaiting: false, requestedAt: now - .seconds(20), deadline: now))
+        if isReaderWaiting { stream.pendingRequest = RequestID(session: 1, number: 1) }
+        var greps = GrepCoordinator()
+        greps.streams[1] = stream
+        greps.keepSearchesOpen(of: 1, &test.node.context)
+        #expect(cluster.exchange()[.grepNext] == (isReaderWaiting ? 1 : nil))
+    }
+
     @Test("a grep at ONE is complete and current although every owner keeps stalling")
     func allOwnersBehind() {
         let test = QuorumGrepCluster { $0.repair.gracePeriod = .seconds(3600) }
