@@ -12,6 +12,7 @@ struct Arguments: Sendable {
         usage: grepvine-sim [--seed N | --seeds A..B] [--jobs N] [--planted-bug NAME] [--verbose]
                             [--revision N] [--topology-changes] [--followers] [--spans]
                             [--power-failures]
+               grepvine-sim explore [--seeds A..B | --replay] [--jobs N] [--help]
                grepvine-sim membership EXPERIMENT [--nodes N,…] [--seeds A..B] [--jobs N]
                grepvine-sim reconcile [--entries N] [--differences N,…]
         """
@@ -107,7 +108,7 @@ struct Arguments: Sendable {
         return revision
     }
 
-    private static func bug(_ text: String) throws(UsageError) -> NodeConfiguration.PlantedBug {
+    static func bug(_ text: String) throws(UsageError) -> NodeConfiguration.PlantedBug {
         if let bug = NodeConfiguration.PlantedBug(rawValue: text) { return bug }
         let names = NodeConfiguration.PlantedBug.allCases.map(\.rawValue).joined(separator: ", ")
         throw UsageError(text: "unknown planted bug '\(text)': expected one of \(names)")

@@ -4,6 +4,9 @@ do throws(UsageError) {
     if CommandLine.arguments.dropFirst().first == "membership" {
         exit(try await MembershipCommand(CommandLine.arguments.dropFirst(2)).run())
     }
+    if CommandLine.arguments.dropFirst().first == "explore" {
+        exit(try await ExploreCommand(CommandLine.arguments.dropFirst(2)).run())
+    }
     if CommandLine.arguments.dropFirst().first == "reconcile" {
         exit(try ReconcileCommand(CommandLine.arguments.dropFirst(2)).run())
     }

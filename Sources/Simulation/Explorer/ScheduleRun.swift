@@ -1,0 +1,289 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineEngine
+import GrepvineReplication
+
+/// Takes the steps of a schedule on a `SmallCluster`, acts as its clients, and checks the results.
+final class ScheduleRun {
+    private struct OpenCall {
+        let session: Int
+        var call: KeyHistory.Call
+        /// The reply to WATCH.
+        var version: Version?
+
+        var hasSentWrite: Bool { call.operation.kind != .watch || call.watched != nil }
+    }
+
+    let cluster: SmallCluster
+    /// The settings of the run, and the steps that it has taken.
+    private var schedule: Schedule
+    private var open: [OpenCall] = []
+    private var history = KeyHistory()
+    private var callCount = 0
+    private var eventCount = 0
+    private var isCalm = false
+    private var violation: Violation?
+    /// For each key, the last `agreedRecord` and the position of its latest read in the history.
+    private var agreed: [(version: Version, repeated: Int?)?] = [nil, nil]
+    private var transcript: [String]?
+    private var loggedVersions: [[Version?]] = [[], []]
+
+    /// The round trips in which any operation must succeed in the calm phase. Each takes 2 ms.
+    private static let maxRoundTrips = 150
+
+    var openCalls: Int { open.count }
+
+    /// Starts a cluster with the settings of a schedule, whose steps are left to the caller.
+    init(_ settings: Schedule, plantedBug: NodeConfiguration.PlantedBug?, keepsTranscript: Bool) {
+        schedule = settings
+        schedule.steps = []
+        cluster = SmallCluster(settings, plantedBug: plantedBug)
+        transcript = keepsTranscript ? settings.settings : nil
+        awaitQuiet()
+    }
+
+    func take(_ step: Schedule.Step) {
+        transcript?.append("\(step)")
+        guard perform(step) else {
+            transcript?.removeLast()
+            return
+        }
+        schedule.steps.append(step)
+        observe()
+    }
+
+    /// Returns false if the step cannot be taken.
+    private func perform(_ step: Schedule.Step) -> Bool {
+        switch step {
+        case .start(let operation) where cluster.processes[operation.node] != nil:
+            cluster.advance(to: cluster.now + 1)
+            start(operation)
+        case .deliver(let link, let kind): return cluster.take(kind, on: link, delivers: true)
+        case .drop(let link, let kind): return cluster.take(kind, on: link, delivers: false)
+        case .settle: run(for: 100) { cluster.links.allSatisfy(cluster.isIdle) }
+        case .wait(let milliseconds): cluster.advance(to: cluster.now + milliseconds)
+        case .reconnect(let link): cluster.reconnect(link)
+        case .crash(let node) where cluster.mayCrash(node):
+            cluster.crash(node)
+            let lost = open.filter { $0.call.operation.node == node && $0.hasSentWrite }
+            history.calls += lost.map(\.call)
+            open.removeAll { $0.call.operation.node == node }
+        case .restart(let node) where cluster.processes[node] == nil: cluster.start(node)
+        case .move(let owner): return cluster.move(from: owner)
+        case .start, .crash, .restart: return false
+        }
+        return true
+    }
+
+    // MARK: Clients
+
+    /// Starts a call, and returns its session.
+    @discardableResult
+    private func start(_ operation: KeyOperation) -> Int {
+        let call = KeyHistory.Call(operation: operation, number: callCount, start: nextEvent())
+        callCount += 1
+        note("\(name(of: call)) starts")
+        send(OpenCall(session: callCount, call: call))
+        return callCount
+    }
+
+    private func send(_ pending: OpenCall) {
+        open.append(pending)
+        let (call, id) = (pending.call, RequestID(session: UInt64(pending.session), number: 1))
+        let key = KeyOperation.keys[call.operation.key]
+        cluster.drive(call.operation.node) { node, time in
+            switch call.operation.input(call.number, watched: pending.version ?? .zero) {
+            case _ where !pending.hasSentWrite && pending.version == nil: node.watch(key, id)
+            case _ where !pending.hasSentWrite:
+                node.handle(.request(.get(key, .quorum), id, deadline: nil), at: time)
+            case .request(let request): node.handle(.request(request, id, deadline: nil), at: time)
+            case .transaction(let transaction): node.run(transaction, id)
+            }
+            node.endBatch()
+        }
+    }
+
+    private func receive(_ response: Response, in session: Int) {
+        guard let index = open.firstIndex(where: { $0.session == session }) else {
+            return report(.extraReply, "\(response)")
+        }
+        var pending = open.remove(at: index)
+        let reply = pending.call.operation.reply(from: response)
+        if case .failure(let failure) = response {
+            note("\(name(of: pending.call)) fails: \(failure.message)")
+            if isCalm { report(.failure, "\(name(of: pending.call)): \(failure.message)") }
+            pending.call.isCertain = failure.outcome == .committed
+            if !failure.isDefinite, pending.hasSentWrite { history.calls.append(pending.call) }
+            return
+        }
+        note("\(name(of: pending.call)) returns \(reply.map { "\($0)" } ?? "null")")
+        if !pending.hasSentWrite {
+            if case .atomic(_, let version) = response { pending.version = version }
+            if case .value(let value) = reply { pending.call.watched = value }
+            send(pending)
+        } else if reply != nil {
+            (pending.call.reply, pending.call.end) = (reply, nextEvent())
+            pending.call.isCertain = true
+            history.calls.append(pending.call)
+        }
+    }
+
+    /// Collects the responses. A record on which a quorum agrees counts as read, since a client
+    /// could read it at this moment.
+    private func observe() {
+        while !cluster.responses.isEmpty {
+            let (session, response) = cluster.responses.removeFirst()
+            receive(response, in: session)
+        }
+        for (index, key) in KeyOperation.keys.enumerated() {
+            if transcript != nil { logVersions(of: index) }
+            guard let (version, value) = cluster.agreedRecord(of: key) else { continue }
+            let (get, time) = (KeyOperation(kind: .get, key: index, node: 0), nextEvent())
+            let read = KeyHistory.Call(
+                operation: get, number: 0, start: time, end: time, reply: .value(value),
+                isCertain: true)
+            // Only the first and the last read of a version are kept.
+            let isNew = agreed[index]?.version != version
+            if isNew { note("a quorum has \(value) in \(key)") }
+            if !isNew, let position = agreed[index]?.repeated {
+                history.calls[position] = read
+            } else {
+                agreed[index] = (version, isNew ? nil : history.calls.count)
+                history.calls.append(read)
+            }
+        }
+    }
+
+    private func nextEvent() -> Int {
+        eventCount += 1
+        return eventCount
+    }
+
+    // MARK: The calm phase
+
+    /// Ends the faults, and checks the cluster's safety and progress.
+    func finish() -> ExplorationReport {
+        note("the faults end")
+        for node in cluster.processes.indices { _ = perform(.restart(node)) }
+        awaitQuiet()
+        isCalm = true
+        let reads = [0, 1].map { KeyOperation(kind: .get, key: $0, node: 2) }
+        complete(reads)
+        transcript? += schedule.calm.map { "calm \($0)" }
+        complete(schedule.calm)
+        complete(reads)
+        if !history.isSerializable { violation = Violation(kind: .history, detail: "") }
+        if violation == nil, schedule.options.contains(.contention) { checkContention() }
+        if violation == nil, schedule.options.contains(.idle) { checkIdleCluster() }
+        cluster.recordMetrics()
+        return ExplorationReport(
+            schedule: schedule, violation: violation, reached: cluster.reached,
+            transcript: transcript ?? [])
+    }
+
+    /// Lets every frame take one millisecond, until a condition holds or the time is up.
+    @discardableResult
+    private func run(for milliseconds: Int, until isDone: () -> Bool) -> Bool {
+        let end = cluster.now + milliseconds
+        while !isDone() {
+            guard cluster.now < end else { return false }
+            let due = cluster.links.flatMap { link in cluster.pending(on: link).map { (link, $0) } }
+            cluster.advance(to: due.isEmpty ? min(end, cluster.nextTimer) : cluster.now + 1)
+            for (link, kind) in due { _ = cluster.take(kind, on: link, delivers: true) }
+            observe()
+        }
+        return true
+    }
+
+    private func awaitQuiet() {
+        guard !run(for: 30_000, until: { open.isEmpty && cluster.isQuiet }) else { return }
+        report(.stuck, open.map { name(of: $0.call) }.joined(separator: ", "))
+    }
+
+    /// Runs operations concurrently.
+    ///
+    /// - Parameter load: Operations that are repeated meanwhile, each by a client of its own.
+    private func complete(
+        _ operations: [KeyOperation], beside load: [KeyOperation] = [],
+        roundTrips: Int = maxRoundTrips
+    ) {
+        var repeating = load.map(start)
+        let sessions = operations.map(start)
+        let isDone = run(for: 2 * roundTrips) {
+            for index in load.indices
+            where !open.contains(where: { $0.session == repeating[index] }) {
+                repeating[index] = start(load[index])
+            }
+            return !open.contains { sessions.contains($0.session) }
+        }
+        if !isDone { report(.delay, "\(operations) took more than \(roundTrips) round trips") }
+    }
+
+    /// Checks that neither plain writes nor locks starve an operation.
+    private func checkContention() {
+        for kind in [KeyOperation.Kind.set, .mget] {
+            let load = (0..<4).map { KeyOperation(kind: kind, key: $0 % 2, node: 1 + $0 / 2) }
+            complete(schedule.calm, beside: load)
+            awaitQuiet()
+        }
+    }
+
+    /// Checks that SET and GET take one round trip, and that no version changes without a write.
+    private func checkIdleCluster() {
+        run(for: 3 * SmallCluster.retry) { false }
+        awaitQuiet()
+        for kind in [KeyOperation.Kind.set, .get] {
+            complete([0, 1].map { KeyOperation(kind: kind, key: $0, node: 2) }, roundTrips: 1)
+        }
+        func newest() -> [Version?] {
+            KeyOperation.keys.map { cluster.versions(of: $0).compactMap { $0 }.max() }
+        }
+        let before = newest()
+        complete([0, 1].map { KeyOperation(kind: .mget, key: 0, node: $0) })
+        awaitQuiet()
+        if schedule.options.contains(.disks) { _ = perform(.crash(1)) && perform(.restart(1)) }
+        awaitQuiet()
+        if newest() != before { report(.rewrite, "\(before) became \(newest())") }
+    }
+
+    // MARK: Reports
+
+    private func report(_ kind: Violation.Kind, _ detail: String) {
+        if violation == nil { violation = Violation(kind: kind, detail: detail) }
+    }
+
+    private func note(_ text: @autoclosure () -> String) { transcript?.append("    # " + text()) }
+
+    private func name(of call: KeyHistory.Call) -> String {
+        "\(String(decoding: KeyOperation.letter(call.number), as: UTF8.self)) (\(call.operation))"
+    }
+
+    /// Notes a key's versions if they have changed: the milliseconds, the counter, and `b` for a
+    /// ballot.
+    private func logVersions(of key: Int) {
+        let versions = cluster.versions(of: KeyOperation.keys[key])
+        guard versions != loggedVersions[key], versions.contains(where: { $0 != nil }) else {
+            return
+        }
+        loggedVersions[key] = versions
+        let texts = versions.map { version in
+            guard let version else { return "-" }
+            return "\(version.clock.wall.milliseconds % 10_000).\(version.clock.rawValue & 0xffff)"
+                + (version.isReadModifyWrite ? "b" : "")
+        }
+        note("versions of \(KeyOperation.keys[key]): \(texts.joined(separator: " "))")
+    }
+}
+
+extension ModelReply: CustomStringConvertible {
+    var description: String {
+        switch self {
+        case .done: "ok"
+        case .value(let value): "\(value)"
+        case .existed(let existed): existed ? "1" : "0"
+        case .redis(.bytes(let letters)): "\(ModelValue(letters: letters))"
+        case .redis(.array(let replies)): "\(replies.map(ModelReply.redis))"
+        case .redis(let reply): "\(reply)"
+        }
+    }
+}
