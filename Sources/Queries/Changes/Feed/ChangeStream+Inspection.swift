@@ -73,8 +73,7 @@ extension ChangeStream {
         guard !postpone(round, in: topology, &context) else { return }
         let rule = InspectionRule(countsExpiry: countsExpiry, now: context.now.wall)
         for (candidate, replies) in zip(round.candidates, round.replies) {
-            let intersection = topology.quorumIntersection(of: Partition(of: candidate.key))
-            switch rule.verdict(on: candidate.state, replies, intersection: intersection) {
+            switch rule.verdict(on: candidate.state, replies, intersection: startIntersection) {
             case .deliver: prepare(candidate, context)
             case .superseded(let state) where query.grep == nil:
                 candidate.state = state
@@ -97,7 +96,7 @@ extension ChangeStream {
             return node != candidate.source && topology.isOwner(node, of: partition)
                 && !replies.contains { $0.source?.node == node }
         }
-        guard silent.count >= topology.quorumIntersection(of: partition) else { return }
+        guard silent.count >= startIntersection else { return }
         for index in silent { sources[index].forgetStart() }
     }
 

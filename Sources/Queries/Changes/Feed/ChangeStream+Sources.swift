@@ -11,9 +11,15 @@ extension ChangeStream {
         context.topology?.position(of: node) != nil || context.isReachable(node)
     }
 
-    func addMembers(of topology: Topology) {
+    func adopt(_ topology: Topology) {
         guard review.epoch != topology.epoch else { return }
         (review.epoch, review.due) = (topology.epoch, .start)
+        if isStarting || !hasCursor {
+            for partition in Partition.all {
+                startIntersection = max(
+                    startIntersection, topology.quorumIntersection(of: partition))
+            }
+        }
         let added = topology.members.filter { index(of: $0.id) == nil }
         sources += added.map { FeedSource($0.id) }
         sources.sort { $0.node < $1.node }

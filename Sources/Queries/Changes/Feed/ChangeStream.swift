@@ -34,6 +34,8 @@ package final class ChangeStream {
     let openedAt: WallTime
     var readAt: WallTime
     var lastFlush = Version.zero
+    /// See `FeedCursor.startIntersection`. It is final once the reader has a cursor.
+    var startIntersection: Int
     var delivered: DeliveredStates
     var review = WitnessReview()
     var probes = ProbeRounds()
@@ -72,6 +74,7 @@ package final class ChangeStream {
         (self.id, session, self.query) = (id, request.session, query)
         phase = cursor == nil ? .starting(since: now.instant) : .following
         (openedAt, readAt) = (now.wall, cursor?.readAt ?? now.wall)
+        startIntersection = cursor?.startIntersection ?? 1
         hasCursor = query.start != .existing
         let latest = max(now.wall, context.clock.latest.wall) + VersionClock.tolerance
         delivered = DeliveredStates(floor: HybridTimestamp(latest + .milliseconds(1)))
@@ -140,7 +143,7 @@ package final class ChangeStream {
         in topology: Topology, _ context: inout NodeContext, _ replica: borrowing LocalReplica
     ) {
         reads.hasNewRequests = false
-        addMembers(of: topology)
+        adopt(topology)
         for index in sources.indices { sources[index].checkTimeout(&context) }
         drainQueue(in: topology, &context, replica)
         if isStarting {
@@ -178,7 +181,7 @@ package final class ChangeStream {
         guard let request = poll.take()?.request, let topology = context.topology else { return }
         let cursor = FeedCursor(
             epoch: review.epoch, readAt: readAt, lastFlush: lastFlush,
-            sources: sources.compactMap(\.progress))
+            startIntersection: startIntersection, sources: sources.compactMap(\.progress))
         let batch = ChangeBatch(
             stream: id, events: output,
             cursor: hasCursor && !isStarting ? cursor.encoded(cluster: topology.clusterID) : nil,

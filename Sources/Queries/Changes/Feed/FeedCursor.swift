@@ -29,10 +29,13 @@ package struct FeedCursor: Equatable {
     /// When the reader last reached the ends of the journals. It only selects the reason of a gap.
     var readAt: WallTime
     var lastFlush = Version.zero
+    /// The number of owners that include a member of every quorum from which the existing keys may
+    /// have been read, in any partition. Later topologies do not change it (rule F3).
+    var startIntersection = 1
     /// The sources in which the reader has a position, sorted by node.
     var sources: [Source] = []
 
-    private static let format: UInt8 = 1
+    private static let format: UInt8 = 2
     /// The maximum length in characters, which is enough for 4,000 members.
     private static let maxLength = 1280 << 10
 
@@ -51,6 +54,7 @@ package struct FeedCursor: Equatable {
         body.write(epoch)
         body.write(UInt64(bitPattern: readAt.milliseconds))
         body.write(lastFlush)
+        body.write(UInt8(clamping: startIntersection))
         for source in sources {
             body.write(source.node)
             body.write(source.position.journal, source.position.offset)
@@ -73,9 +77,10 @@ extension FeedCursor {
         var reader = ByteReader(body)
         guard reader.readUInt8() == Self.format, let epoch = reader.readUInt64(),
             let time = reader.readUInt64().map({ WallTime(milliseconds: Int64(bitPattern: $0)) }),
-            let flush = reader.readVersion()
+            let flush = reader.readVersion(), let intersection = reader.readUInt8()
         else { throw Self.invalid }
-        self.init(epoch: epoch, readAt: time, lastFlush: flush)
+        self.init(
+            epoch: epoch, readAt: time, lastFlush: flush, startIntersection: Int(intersection))
         while reader.remaining > 0 {
             guard let source = Self.readSource(&reader),
                 sources.last.map({ $0.node < source.node }) ?? true

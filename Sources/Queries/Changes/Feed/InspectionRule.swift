@@ -21,7 +21,7 @@ struct InspectionRule {
     let countsExpiry: Bool
     let now: WallTime
 
-    /// - Parameter intersection: The number of owners that include a member of every quorum.
+    /// - Parameter intersection: The reader's `FeedCursor.startIntersection`.
     func verdict(on state: ChangedState, _ replies: [Reply], intersection: Int) -> Verdict {
         let passed = replies.filter { hasPassed(state, at: $0) }
         // The second condition means that the state was either journaled, or stored on a member of

@@ -94,6 +94,27 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set a"])
     }
 
+    @Test(
+        "lowering the replicas does not hide a write that one owner had at the start (rule F3)",
+        arguments: [false, true], [false, true])
+    func loweredReplicas(resumes: Bool, isGrep: Bool) throws {
+        let feed = FeedCluster()
+        let grep: GrepQuery? = isGrep ? GrepQuery("needle") : nil
+        let version = feed.nextVersion
+        feed.store("a", "needle", version, on: [2])
+        var reader = feed.open { $0.grep = grep }
+        if resumes { feed.close(reader) }
+        let base = feed.cluster.topology(ownedBy: [0, 2])
+        let lowered = Topology(
+            cluster: base.cluster, clusterID: base.clusterID, epoch: base.epoch + 1, replicas: 2,
+            members: base.members, owners: base.owners, rebalance: base.rebalance)
+        feed.cluster.install(try #require(lowered))
+        feed.store("a", "needle", version, on: [0])
+        if resumes { reader = feed.open(.cursor(reader.cursor)) { $0.grep = grep } }
+        feed.run(for: .milliseconds(200))
+        #expect(reader.lines == [isGrep ? "hit a" : "set a"])
+    }
+
     @Test("a lagging owner does not take a resumed reader back to an older version (rule F3)")
     func laggingOwner() {
         let feed = FeedCluster()

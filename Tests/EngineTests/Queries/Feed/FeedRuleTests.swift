@@ -17,7 +17,7 @@ struct FeedCursorTests {
     func cursor() throws {
         let (cluster, node) = (NodeID(high: 9, low: 9), NodeID(high: 1, low: 2))
         var cursor = FeedCursor(
-            epoch: 3, readAt: time(5), lastFlush: state(6).version)
+            epoch: 3, readAt: time(5), lastFlush: state(6).version, startIntersection: 2)
         cursor.sources = [
             FeedCursor.Source(
                 node: node, position: JournalPosition(journal: 7, offset: 8), firstOffset: 4,
