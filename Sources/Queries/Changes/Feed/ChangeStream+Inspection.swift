@@ -87,7 +87,7 @@ extension ChangeStream {
 
     /// Clears `isFromStart` for the owners that have not replied, if they could hide a later state
     /// from before the reader's start. A reader that gets the candidate needs that state too (F3).
-    private func noteSilentOwners(
+    func noteSilentOwners(
         of candidate: FeedCandidate, _ replies: [InspectionRule.Reply], _ topology: Topology
     ) {
         let partition = Partition(of: candidate.key)

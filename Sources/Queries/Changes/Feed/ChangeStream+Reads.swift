@@ -142,7 +142,12 @@ extension ChangeStream {
         _ failure: QuorumFailure, of candidate: FeedCandidate, _ context: inout NodeContext
     ) {
         // Only the reported version must be delivered. A later one may have been lost.
-        if candidate.state.version == candidate.reported.version { candidate.failedReads += 1 }
+        if candidate.state.version == candidate.reported.version {
+            candidate.failedReads += 1
+        } else if candidate.source != nil, let topology = context.topology {
+            // The inspection's replies justified the later version, and not this one (rule F3).
+            noteSilentOwners(of: candidate, [], topology)
+        }
         candidate.state = candidate.reported
         guard candidate.failedReads >= FeedReads.maxAttempts else {
             candidate.stage = .needsRead

@@ -223,6 +223,31 @@ struct FeedFaultTests {
         #expect(reader.lines == ["set first=v", "set a=1"])
     }
 
+    @Test("a version whose read failed follows the older one that was delivered instead (rule F3)")
+    func fallbackAfterFailedRead() {
+        let feed = FeedCluster()
+        let (older, newer) = (feed.nextVersion, feed.nextVersion)
+        feed.store("a", "2", newer, on: [1, 2])
+        let reader = feed.open(isPolling: false) {
+            ($0.includesValues, $0.maxBatchEvents) = (true, 1)
+        }
+        feed.set("first", "v")
+        feed.run()
+        // One owner misses the inspection. The other fails while the full output delays the read.
+        feed.disconnect(2)
+        feed.store("a", "1", older, on: [0])
+        feed.run()
+        feed.disconnect(1)
+        reader.isPolling = true
+        feed.poll(reader)
+        feed.run(for: .milliseconds(1300))
+        feed.reconnect(1)
+        feed.reconnect(2)
+        feed.store("a", "2", newer, on: [0])
+        feed.run(for: .milliseconds(200))
+        #expect(reader.lines == ["set first=v", "set a=1", "set a=2"])
+    }
+
     @Test("a reader whose position was trimmed from the journals gets a gap, and continues")
     func trimmed() {
         let feed = FeedCluster(owners: [1]) { $0.limits.maxJournalMemory = 1 << 20 }
