@@ -25,6 +25,17 @@ struct PaxosPromisesTests {
         #expect(promises.ballot(of: Self.hash) == Self.version(6))
     }
 
+    @Test("preempted ballots count towards the checkpoint until the key's promise ends")
+    func checkpointBytes() {
+        var promises = PaxosPromises()
+        #expect(Self.grant(5, to: &promises))
+        let single = promises.checkpointBytes
+        #expect(Self.grant(6, to: &promises))
+        #expect(single > 0 && promises.checkpointBytes == 2 * single)
+        promises.end(upTo: Self.version(6), of: Self.hash)
+        #expect(promises.checkpointBytes == 0)
+    }
+
     @Test("a write clears promises up to its version; a release clears only its own")
     func ends() {
         var promises = PaxosPromises()

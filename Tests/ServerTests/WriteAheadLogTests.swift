@@ -36,6 +36,49 @@ struct WriteAheadLogTests {
         }
     }
 
+    @Test(
+        "a checkpoint without space keeps its obsolete files for the next one",
+        arguments: [ENOSPC, EDQUOT, EIO], [false, true])
+    func checkpointWithoutSpace(code: Int32, isRetried: Bool) throws {
+        try Self.withDirectory { directory in
+            let path = directory + "/" + SegmentFileFormat.name(1)
+            try Data([1]).write(to: URL(fileURLWithPath: path))
+            let reports = Mailbox<DiskThread.Report>(capacity: 2, wakeup: try Wakeup())
+            let thread = try DiskThread(directory: directory, reports: reports) {
+                (checkpoint, directory) throws(DataDirectoryError) in
+                errno = code
+                if checkpoint.nextSerial == 2 {
+                    throw DataDirectoryError.system("write", directory)
+                }
+            }
+            var checkpoint = Checkpoint(owner: Self.owner, nextSerial: 2)
+            #expect(thread.post(.checkpoint(checkpoint, after: [], removing: [(1, nil)])))
+            checkpoint.nextSerial = 3
+            if isRetried { #expect(thread.post(.checkpoint(checkpoint, after: [], removing: []))) }
+            thread.start(name: "test")
+            thread.stop()
+            #expect(FileManager.default.fileExists(atPath: path) == (!isRetried || code == EIO))
+        }
+    }
+
+    @Test("the checkpoint reserve holds the promises twice, and a retry may use all of it")
+    func checkpointReserve() throws {
+        try Self.withDirectory { directory in
+            let wal = try WriteAheadLog(directory: directory, owner: Self.owner, policy: .always)
+            func size() -> Int { DiskReserve(directory: wal.directory, fileName: "reserve").size }
+            #expect(wal.reserveCheckpointSpace(promiseBytes: 3 << 20))
+            #expect(!wal.reserveCheckpointSpace(promiseBytes: 1 << 60))
+            #expect(size() > 6 << 20)
+            wal.endCheckpoint(isWritten: false, now: .start)
+            wal.checkpointReserve.fit(promises: 0, mayGrow: false)
+            wal.beginCheckpoint(Checkpoint(owner: Self.owner))
+            #expect(size() == 0)
+            wal.endCheckpoint(isWritten: true, now: .start)
+            #expect(wal.checkpointRetry == nil)
+            #expect(size() / CheckpointReserve.minPromiseBytes == 2)
+        }
+    }
+
     @Test("a log file from the reserve shrinks the reserve, until it is refilled")
     func reserve() throws {
         try Self.withDirectory { directory in

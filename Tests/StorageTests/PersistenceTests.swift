@@ -247,6 +247,19 @@ struct PersistenceTests {
         #expect(Self.put(count, 1, "value", in: &store) == .accepted)
     }
 
+    @Test("metadata records use the reserve of a full disk, and their files are freed")
+    func metadataOnFullDisk() {
+        let log = InMemorySegmentLog()
+        var store = Self.store(log)
+        log.isFull = true
+        for number: UInt64 in 1...1000 {
+            let isLogged = store.persist(metadata: [1, 2, 3], number: number)
+            #expect(isLogged)
+        }
+        let freed = store.takeFreed().count
+        #expect(freed > 0 && freed == log.files.count - 1)
+    }
+
     @Test("a missing key can be deleted on a full disk")
     func missingKey() {
         let log = InMemorySegmentLog()

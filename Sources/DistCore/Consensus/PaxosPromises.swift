@@ -25,6 +25,7 @@ package struct PaxosPromises: Sendable {
         /// current one does not, so the values that they read must be protected too.
         var preempted: [Version] = []
         var isOpen = true
+        var checkpointBytes = 0
 
         /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
         /// more than two.
@@ -51,6 +52,8 @@ package struct PaxosPromises: Sendable {
     /// No version at or above this one has ever been provisional.
     package private(set) var provisionalLimit = Version.zero
     private var nextScan = Instant.start
+    /// An upper bound on the bytes that `all` takes in a checkpoint.
+    package private(set) var checkpointBytes = 0
 
     private static let bucketCount = 1 << 10
 
@@ -148,10 +151,12 @@ package struct PaxosPromises: Sendable {
         now: Instant
     ) {
         let held = index.slot(of: hash.bits)
-        let promise = Promise(
+        var promise = Promise(
             key: key, hash: hash, ballot: ballot, grantedAt: now, lastReported: now,
             stalledSince: held.map { slots[$0].stalledSince } ?? now, transaction: transaction,
             preempted: held.map { slots[$0].preemptedAfterTakeover } ?? [])
+        promise.checkpointBytes = (key.bytes.count + 48) * (promise.preempted.count + 1)
+        checkpointBytes += promise.checkpointBytes - (held.map { slots[$0].checkpointBytes } ?? 0)
         let slot = held ?? index.insert(hash.bits)
         if slot == slots.count { slots.append(promise) } else { slots[slot] = promise }
         recordHighest(ballot, of: hash)
@@ -243,6 +248,7 @@ package struct PaxosPromises: Sendable {
     private mutating func remove(_ hash: KeyHash) {
         guard let slot = index.slot(of: hash.bits) else { return }
         index.remove(hash.bits, slot: slot)
+        checkpointBytes -= slots[slot].checkpointBytes
         if hasProvisionalKeys { provisional.remove(hash) }
         (slots[slot].isOpen, slots[slot].key) = (false, Key([]))
         freed.append(hash)

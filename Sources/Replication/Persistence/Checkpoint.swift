@@ -58,12 +58,15 @@ package struct Checkpoint: Hashable, Sendable {
 
     package static let magic = Array("GRVMARK1".utf8)
 
+    package var maxEncodedSize: Int {
+        let size = deadRecords.values.reduce(0) { $0 + $1.count * 8 + 12 }
+        return 384 + size + metadataRecords.reduce(0) { $0 + $1.count + 4 }
+    }
+
     /// Encodes the magic bytes, owner, flags, machine boot ID, metadata records and dead-record
     /// bitmaps, followed by a checksum.
     package func encoded(checksum: ([UInt8]) -> UInt32) -> [UInt8] {
-        let size = deadRecords.values.reduce(0) { $0 + $1.count * 8 + 12 }
-        var bytes = ByteWriter(
-            capacity: 384 + size + metadataRecords.reduce(0) { $0 + $1.count + 4 })
+        var bytes = ByteWriter(capacity: maxEncodedSize)
         bytes.write(raw: Self.magic)
         bytes.write(owner)
         bytes.write(UInt8((wasSynced ? 1 : 0) | (wasCleanShutdown ? 2 : 0) | (isComplete ? 4 : 0)))

@@ -232,6 +232,13 @@ extension LocalReplica {
         _ context: borrowing NodeContext
     ) -> Bool {
         let (ballot, transaction) = (promise.ballot, promise.transaction)
+        // Abandoned promises must be able to end, so a takeover is never refused, and intents leave
+        // room for the promises on commit records.
+        let bytes = promises.checkpointBytes + key.bytes.count + (transaction == nil ? 0 : 64 << 10)
+        guard
+            store.segmentLog?.reserveCheckpointSpace(promiseBytes: bytes) != false
+                || promises.ballot(of: hash) != nil
+        else { return false }
         guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
             return false
         }

@@ -2,15 +2,16 @@ import Glibc
 
 /// A preallocated file that holds disk space for removing data from a full disk (design decision
 /// 0065). A removal appends to the log, and so does the compaction that frees the space afterwards.
+/// `CheckpointReserve` keeps a second such file.
 final class DiskReserve {
-    static let fileName = "removal-reserve"
-
+    private let fileName: String
     private let directory: String
     /// Descriptor of the file; negative if the disk was too full to create it.
     private var descriptor: Int32 = -1
     private(set) var size = 0
 
-    init(directory: String) {
+    init(directory: String, fileName: String = "removal-reserve") {
+        self.fileName = fileName
         self.directory = directory
         openFile()
     }
@@ -52,7 +53,7 @@ final class DiskReserve {
     }
 
     private func openFile() {
-        descriptor = open("\(directory)/\(Self.fileName)", O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
+        descriptor = open("\(directory)/\(fileName)", O_WRONLY | O_CREAT | O_CLOEXEC, 0o644)
         var status = stat()
         guard descriptor >= 0, fstat(descriptor, &status) == 0 else { return }
         // A copy of the directory may hold a sparse file, which reserves nothing.

@@ -147,14 +147,21 @@ enum DurableFile {
         let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw DataDirectoryError.system("open", directory) }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw DataDirectoryError.system("sync", directory) }
+        guard fsync(descriptor) == 0 else {
+            // Other entries may be lost too, so this error must not lead to a retry.
+            var error = DataDirectoryError.system("sync", directory)
+            error.isOutOfSpace = false
+            throw error
+        }
     }
 }
 
 extension DataDirectoryError {
     static func system(_ action: String, _ path: String) -> DataDirectoryError {
-        DataDirectoryError(
-            description: "cannot \(action) \(path): \(String(cString: strerror(errno)))")
+        let code = errno
+        return DataDirectoryError(
+            description: "cannot \(action) \(path): \(String(cString: strerror(code)))",
+            isOutOfSpace: code == ENOSPC || code == EDQUOT)
     }
 
     static func corrupt(_ path: String) -> DataDirectoryError {

@@ -14,6 +14,7 @@ final class NewFileList {
     /// Descriptor of the list's file. Nil until `start`, because the startup checkpoint names all
     /// files that are created before it.
     private(set) var descriptor: Int32?
+    private(set) var isValid = true
 
     init(directory: String) { self.directory = directory }
 
@@ -49,13 +50,14 @@ final class NewFileList {
         return reader.readUInt32() == checksum ? serials : nil
     }
 
-    /// Replaces the previous boot's list with an empty one, once the startup checkpoint is durable.
+    /// Replaces the list of the previous boot, or an invalidated one, once a checkpoint is durable.
     func start() throws(DataDirectoryError) {
-        _ = try DurableFile.replaceUsingReserve(
-            directory, Self.fileName, with: encoded, isSynced: true)
+        try DurableFile.replace(
+            directory, Self.fileName, with: encoded, mode: 0o644, isSynced: true)
         let file = open(path, O_WRONLY | O_CLOEXEC)
         guard file >= 0 else { throw DataDirectoryError.system("open", path) }
-        descriptor = file
+        if let descriptor { close(descriptor) }
+        (descriptor, isValid) = (file, true)
     }
 
     /// Adds a file and overwrites the list in place, without syncing it. Returns false on failure.
@@ -73,5 +75,8 @@ final class NewFileList {
 
     /// Deletes the list, so that the next boot does not trust the log. Deleting needs no disk space
     /// and no sync, so it is the operation most likely to succeed on a failing disk.
-    func invalidate() { unlink(path) }
+    func invalidate() {
+        unlink(path)
+        isValid = false
+    }
 }

@@ -14,6 +14,8 @@ extension Server {
     /// Interval between routine checkpoints. The log file of a freed segment is deleted only after
     /// a checkpoint, so waiting lets one checkpoint cover many such files.
     private static let checkpointInterval = Duration.seconds(2)
+    /// How long a starting node waits for space if the reserves cannot hold its checkpoint.
+    private static let startupSpaceTimeout = Duration.seconds(10)
 
     /// How much longer a checkpoint waits if it only marks the log as synced, with the `off`
     /// policy. Damage before that mark does not end the log after a power failure.
@@ -85,7 +87,8 @@ extension Server {
     }
 
     /// Writes the startup checkpoint before any request is served. This clears the clean-shutdown
-    /// flag on disk, so that the next start can tell if this run crashed.
+    /// flag on disk, so that the next start can tell if this run crashed. It cannot be postponed:
+    /// under the previous checkpoint, the next start could discard the files of this run.
     func openWAL() throws(DataDirectoryError) {
         guard let wal = writeAheadLog else { return }
         nextCheckpoint = now.instant + Self.checkpointInterval
@@ -96,12 +99,22 @@ extension Server {
             wal.newFiles.invalidate()
             throw error
         }
+        wal.checkpointReserve.fit(promises: node.replica.promises.checkpointBytes, mayGrow: true)
         let (checkpoint, freed) = makeCheckpoint(wal, isClosed: false)
-        _ = try DurableFile.replaceUsingReserve(
-            wal.directory, WriteAheadLog.checkpointFileName,
-            with: checkpoint.encoded(checksum: WriteAheadLog.checksum), isSynced: true)
-        try wal.newFiles.start()
-        for serial in freed { wal.delete(serial) }
+        let deadline = SystemClock.now().instant + Self.startupSpaceTimeout
+        repeat {
+            wal.beginCheckpoint(checkpoint)
+            do throws(DataDirectoryError) {
+                try DiskThread.replaceCheckpoint(checkpoint, in: wal.directory)
+                for serial in freed { wal.delete(serial) }
+                try wal.newFiles.start()
+                wal.endCheckpoint(isWritten: true, now: now.instant)
+            } catch {
+                wal.endCheckpoint(isWritten: false, now: now.instant)
+                guard error.isOutOfSpace, SystemClock.now().instant < deadline else { throw error }
+                usleep(100_000)
+            }
+        } while wal.checkpointRetry != nil
     }
 
     func updateDiskMetrics() {
@@ -129,8 +142,9 @@ extension Server {
     /// because that thread wakes the event loop when it finishes.
     var nextDiskWork: Instant {
         guard let wal = writeAheadLog, !isDiskBusy else { return .distantFuture }
-        if node.replica.needsCheckpoint(node.context) { return now.instant }
         let sync = wal.policy == .batch && wal.hasUnsynced ? nextSync : .distantFuture
+        if let retry = wal.checkpointRetry { return min(sync, retry) }
+        if node.replica.needsCheckpoint(node.context) { return now.instant }
         return min(sync, nextRoutineCheckpoint(wal))
     }
 
@@ -146,11 +160,7 @@ extension Server {
         if wal.isReserveLow { reclaimDiskSpace(wal) }
         guard !isDiskBusy, failure == nil else { return }
         wal.closeSealedFiles()
-        if node.replica.needsCheckpoint(node.context) || wal.hasTooManySealedFiles
-            || wal.newFiles.isLong
-            || nextRoutineCheckpoint(wal) <= now.instant
-            || (wal.isOutOfSpace && node.replica.wantsCheckpoint(node.context))
-        {
+        if isCheckpointDue(wal) {
             writeCheckpoint(wal)
         } else if wal.policy == .batch, wal.hasUnsynced, nextSync <= now.instant {
             nextSync = now.instant + Self.syncInterval
@@ -158,11 +168,18 @@ extension Server {
         }
     }
 
+    private func isCheckpointDue(_ wal: WriteAheadLog) -> Bool {
+        if let retry = wal.checkpointRetry { return retry <= now.instant }
+        return node.replica.needsCheckpoint(node.context) || wal.hasTooManySealedFiles
+            || wal.newFiles.isLong || nextRoutineCheckpoint(wal) <= now.instant
+            || (wal.isOutOfSpace && node.replica.wantsCheckpoint(node.context))
+    }
+
     /// Compacts a log file and deletes it before more requests are served. Otherwise a stream of
     /// removals could use up the reserve, and compaction would have no space to work in.
     private func reclaimDiskSpace(_ wal: WriteAheadLog) {
         waitForDiskThread(wal)
-        guard failure == nil, wal.isReserveLow else { return }
+        guard failure == nil, wal.isReserveLow, wal.checkpointRetry == nil else { return }
         node.compactForLogSpace(minDeadBytes: 512 << 10)
         guard node.replica.wantsCheckpoint(node.context) else { return }
         wal.closeSealedFiles()
@@ -190,10 +207,40 @@ extension Server {
             case .checkpointWritten(let metadataSequence, let nextSerial):
                 node.checkpointWasWritten(metadataSequence)
                 wal.newFiles.removeFiles(before: nextSerial)
+                wal.endCheckpoint(isWritten: restoreNewFileList(wal), now: now.instant)
                 wal.recheckFreeSpace()
+            case .checkpointPostponed(let error, let isComplete):
+                postponeCheckpoint(wal, after: error, isComplete: isComplete)
             case .failed(let error): handleDiskFailure(error)
             }
         }
+    }
+
+    /// Schedules another checkpoint. The one on disk may claim a complete replica, so a replica
+    /// that is not complete invalidates the list of new files, and recovers after a restart.
+    private func postponeCheckpoint(
+        _ wal: WriteAheadLog, after error: DataDirectoryError, isComplete: Bool
+    ) {
+        node.context.warn("checkpoint-postponed", ["reason": .text(error.description)])
+        wal.endCheckpoint(isWritten: false, now: now.instant)
+        guard !isComplete, wal.newFiles.isValid else { return }
+        wal.newFiles.invalidate()
+        do throws(DataDirectoryError) {
+            try WriteAheadLog.sync(wal.directoryDescriptor, in: wal.directory)
+        } catch {
+            handleDiskFailure(error)
+        }
+    }
+
+    /// Rewrites the list if `postponeCheckpoint` has invalidated it. Returns false on failure.
+    private func restoreNewFileList(_ wal: WriteAheadLog) -> Bool {
+        guard !wal.newFiles.isValid, !hasDiskFailed else { return true }
+        do throws(DataDirectoryError) {
+            try wal.newFiles.start()
+        } catch {
+            if !error.isOutOfSpace { handleDiskFailure(error) }
+        }
+        return wal.newFiles.isValid
     }
 
     private func takeDiskReports() -> [DiskThread.Report] {
@@ -208,10 +255,17 @@ extension Server {
         // always`, sync first, so that replies waiting for an fsync do not also wait for the
         // checkpoint.
         guard writeWAL(), wal.policy != .always || syncNow(wal) else { return }
-        let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: false)
+        post(checkpointJob(wal, isClosed: false))
+    }
+
+    private func checkpointJob(_ wal: WriteAheadLog, isClosed: Bool) -> DiskThread.Job {
+        let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: isClosed)
+        wal.checkpointReserve.fit(promises: node.replica.promises.checkpointBytes, mayGrow: false)
+        wal.beginCheckpoint(checkpoint)
+        // The obsolete files are synced too, because they remain if the checkpoint finds no space.
         let unsynced = wal.takeUnsyncedFiles()
         let removed = obsolete.map { ($0, wal.release($0)) }
-        post(.checkpoint(checkpoint, after: unsynced, removing: removed))
+        return .checkpoint(checkpoint, after: unsynced, removing: removed)
     }
 
     func post(_ job: DiskThread.Job) { isDiskBusy = diskThread?.post(job) ?? false }
@@ -228,16 +282,22 @@ extension Server {
 
     /// Syncs the WAL and writes the shutdown checkpoint, regardless of the fsync policy. After a
     /// disk failure the previous checkpoint stays: a new one would mark durable records as dead in
-    /// favour of records that may never have reached the disk.
+    /// favour of records that may never have reached the disk. It also stays if there is no space,
+    /// and the next start then finds a synced log without the clean-shutdown flag.
     func closeWAL() {
         guard let wal = writeAheadLog else { return }
         if !isKilled, writeWAL() {
-            let (checkpoint, obsolete) = makeCheckpoint(wal, isClosed: failure == nil)
-            let removed = obsolete.map { ($0, wal.release($0)) }
-            _ = diskThread?.post(
-                .checkpoint(checkpoint, after: wal.takeUnsyncedFiles(), removing: removed))
+            _ = diskThread?.post(checkpointJob(wal, isClosed: failure == nil))
         }
         diskThread?.stop()
-        for case .failed(let error) in takeDiskReports() { handleDiskFailure(error) }
+        for report in takeDiskReports() {
+            switch report {
+            case .synced: break
+            case .checkpointWritten: wal.endCheckpoint(isWritten: true, now: now.instant)
+            case .checkpointPostponed(let error, let isComplete):
+                postponeCheckpoint(wal, after: error, isComplete: isComplete)
+            case .failed(let error): handleDiskFailure(error)
+            }
+        }
     }
 }

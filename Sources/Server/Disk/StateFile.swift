@@ -23,6 +23,8 @@ public enum NodeSyncPolicy: String, Sendable, CaseIterable {
 /// An error in a data or backup directory that the operator must resolve.
 package struct DataDirectoryError: Error, CustomStringConvertible, Sendable {
     package let description: String
+    /// Whether the disk or a quota was full.
+    var isOutOfSpace = false
 }
 
 /// The `state` file of a data directory, which stores the node's ID, boot epoch and topology and is

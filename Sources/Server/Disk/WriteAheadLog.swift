@@ -30,6 +30,9 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     private var hasNewFiles = false
     let newFiles: NewFileList
     private let reserve: DiskReserve
+    var checkpointReserve: CheckpointReserve
+    /// When to retry a checkpoint that found no space; nil if the last one was written.
+    private(set) var checkpointRetry: Instant?
     /// Set while a new log file cannot be allocated: the reason, the requested size in bytes, and
     /// when to try again for that size or larger.
     private(set) var allocationFailure: (reason: String, size: Int, retryAt: Instant)?
@@ -62,6 +65,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
             throw DataDirectoryError.system("create", self.directory)
         }
         reserve = DiskReserve(directory: self.directory)
+        checkpointReserve = CheckpointReserve(directory: self.directory)
         directoryDescriptor = open(self.directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard directoryDescriptor >= 0 else {
             throw DataDirectoryError.system("open", self.directory)
@@ -84,6 +88,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
         }
         let size = SegmentFileFormat.headerSize + segment.footprint
         let target = max(reserveTarget, DiskReserve.targetSize(largestFile: size))
+        checkpointReserve.refill(logBytes: sizes.values.reduce(0, +))
         errno = ENOSPC
         guard reserve.room(leaving: headroom) >= size + max(0, target - reserve.size),
             reserve.grow(to: target, leaving: headroom)
@@ -100,7 +105,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     func beginFromReserve(_ serial: UInt64, _ segment: MemorySegment) -> Bool {
         let size = SegmentFileFormat.headerSize + segment.footprint
-        guard reserve.room(leaving: 0) >= size - reserve.size else { return false }
+        guard reserve.room(leaving: headroom) >= size - reserve.size else { return false }
         // File systems allocate whole blocks, and need some for their own metadata.
         reserve.shrink(to: reserve.size - size - 16 << 10)
         return createFile(serial, segment, SystemClock.now().instant)
@@ -108,6 +113,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     func refillReserve() -> Bool {
         reserve.shrink(to: reserveTarget)
+        checkpointReserve.refill(logBytes: sizes.values.reduce(0, +))
         return reserve.grow(to: reserveTarget, leaving: headroom)
     }
 
@@ -123,7 +129,7 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
     var isReserveLow: Bool {
         guard allocationFailure != nil else { return false }
         let missing = reserveTarget * 2 / 3 - reserve.size
-        return missing > 0 && reserve.room(leaving: 0) < missing
+        return missing > 0 && reserve.room(leaving: headroom) < missing
     }
 
     var freeBytes: Int {
@@ -133,9 +139,27 @@ final class WriteAheadLog: WriteAheadLogStorage, @unchecked Sendable {
 
     private var reserveTarget: Int { DiskReserve.targetSize(largestFile: sizes.values.max() ?? 0) }
 
-    /// The bytes that new files and the reserve leave free, so that the disk thread can write a
-    /// checkpoint at the same time. A checkpoint has one bit per 32 bytes of the log.
-    private var headroom: Int { sizes.values.reduce(0, +) / 256 + 256 << 10 }
+    private var headroom: Int { checkpointReserve.headroom }
+
+    func reserveCheckpointSpace(promiseBytes: Int) -> Bool {
+        checkpointReserve.cover(promises: promiseBytes)
+    }
+
+    /// Makes room for a checkpoint until `endCheckpoint`.
+    func beginCheckpoint(_ checkpoint: Checkpoint) {
+        checkpointReserve.beginWrite(
+            size: checkpoint.maxEncodedSize,
+            isForced: checkpointRetry != nil || checkpoint.wasCleanShutdown, fallback: reserve)
+    }
+
+    /// Refills the reserves. The first retry of a checkpoint is due at once, because it frees more.
+    func endCheckpoint(isWritten: Bool, now: Instant) {
+        let delay: Duration = checkpointRetry == nil ? .zero : .seconds(1)
+        checkpointRetry = isWritten ? nil : now + delay
+        checkpointReserve.endWrite(isWritten: isWritten)
+        checkpointReserve.refill(logBytes: sizes.values.reduce(0, +))
+        if !sizes.isEmpty { _ = reserve.grow(to: reserveTarget, leaving: headroom) }
+    }
 
     /// Creates the file for a new segment and preallocates its full size. Returns false on failure.
     private func createFile(_ serial: UInt64, _ segment: MemorySegment, _ now: Instant) -> Bool {

@@ -25,6 +25,9 @@ package protocol WriteAheadLogStorage: Sendable {
     var isReserveLow: Bool { get }
     /// The bytes that can still be appended while compaction keeps the space that it needs.
     var freeBytes: Int { get }
+    /// Sets space aside for checkpoints with this many bytes of open Paxos promises. Returns false
+    /// if there is none.
+    func reserveCheckpointSpace(promiseBytes: Int) -> Bool
 }
 
 /// The behaviour of a log that has no reserve.
@@ -36,6 +39,8 @@ extension WriteAheadLogStorage {
     package var isReserveLow: Bool { false }
 
     package var freeBytes: Int { .max }
+
+    package func reserveCheckpointSpace(promiseBytes: Int) -> Bool { true }
 }
 
 /// A segment that a previous boot wrote to the log, with every record validated.
