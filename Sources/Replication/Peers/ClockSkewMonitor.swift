@@ -135,7 +135,11 @@ extension ClockSkewMonitor {
     /// Replaces a boot epoch that lies too far in the future with the current time. Such an epoch
     /// results from starting with a clock that was days ahead, and peers reject it.
     private mutating func renewBootEpoch(_ context: inout NodeContext) {
-        guard context.bootEpoch > context.maxBootEpoch else { return }
+        // By a clock that is days behind, a valid epoch would look as wrong.
+        var time = context.time
+        guard context.bootEpoch > context.maxBootEpoch, time.isKnown,
+            time.corrected(context.now).wall - context.now.wall <= VersionClock.tolerance
+        else { return }
         let previous = context.bootEpoch
         context.bootEpoch = UInt64(max(1, context.now.wall.milliseconds))
         context.clock.update(origin: NodeContext.origin(context.id, context.bootEpoch))
