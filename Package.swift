@@ -214,7 +214,8 @@ let package = Package(
             ]),
         tests(
             "Simulation",
-            nodeModules + ["grepvine-sim", "GrepvineSimulation"], exclude: ["seeds.txt"]),
+            nodeModules + ["grepvine-sim", "GrepvineSimulation"],
+            exclude: ["seeds.txt", "Schedules"]),
         tests(
             "Cluster",
             ["GrepvineClient", "GrepvineDistCore", "GrepvineTransport", "GrepvineServer"]),

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Checks specs/partition-move.pml with spin: the protocol must hold, and each variant that omits one
-# of its rules must violate an assertion. specs/README.md explains the configurations.
+# Checks the models with spin: each protocol must hold, and each variant that omits one of its rules
+# must violate an assertion. specs/README.md explains the configurations.
+#
+# Usage: specs/model.sh [atomic-commands|partition-move]
 set -euo pipefail
-model=$(cd "$(dirname "$0")/.." && pwd)/specs/partition-move.pml
+specs=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
@@ -12,7 +14,7 @@ checked=0 failures=0
 check() {
     local expected=$1 found states
     shift
-    spin -a "${@/#/-D}" "$model" >spin.log || { cat spin.log >&2; exit 2; }
+    spin -a "${@/#/-D}" "$specs/$model" >spin.log || { cat spin.log >&2; exit 2; }
     cc -O2 -w -DSAFETY -DNOREDUCE -DMEMLIM=8192 -o pan pan.c
     # -E: processes may stop anywhere. -w: the hash table has 2^26 slots.
     ./pan -E -w26 >pan.log || true
@@ -33,26 +35,61 @@ check() {
     fi
 }
 
-echo "The protocol:"
-check holds REPLICAS=3
-check holds REPLICAS=3 CRASHES=1
-check holds REPLICAS=2 MOVES=2
-check holds REPLICAS=1 MOVES=2
-check holds REPLICAS=3 REMOVALS=2
-check holds REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1
-check holds REPLICAS=4 REMOVALS=2 MOVES=0
-check holds REPLICAS=5 REMOVALS=2 MOVES=0
+atomic_commands() {
+    model=atomic-commands.pml
+    local forwarded=OPERATIONS=SET+APPEND+FENCE
+    echo "Plain writes and atomic commands:"
+    check holds VERSIONS=3
+    check holds VERSIONS=4 REPEATED=SET
+    check holds VERSIONS=4 REPEATED=SET SET_AT_OWNER
+    check holds VERSIONS=4 REPEATED=DEL+APPEND
+    check holds VERSIONS=4 REPEATED=SET+APPEND MAX_BALLOT=2 "$forwarded"
 
-echo "Variants without one rule, which must fail:"
-check fails REPLICAS=3 NO_EPOCH_CHECK
-check fails REPLICAS=3 ONE_SOURCE
-check fails REPLICAS=3 NO_DRAIN
-check fails REPLICAS=2 MOVES=2 PLAIN_MAJORITY
-check fails REPLICAS=3 CRASHES=1 RECOVER_FROM_NEW_OWNER
-check fails REPLICAS=3 CRASHES=1 RECOVER_IN_OLD_EPOCH
-check fails REPLICAS=5 REMOVALS=1 MOVES=0 MAJORITY_AFTER_REMOVAL
-check fails REPLICAS=3 REMOVALS=2 MOVES=0 FORGET_REMOVALS
-check fails REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1 COUNT_RECOVERING_OWNERS
+    echo "Variants without one rule, which must fail:"
+    check fails ONLY=3 NEWER_WRITE_ACKNOWLEDGES
+    check fails ONLY=2 REPEAT_WITHOUT_LOSS
+    check fails ONLY=1 COPIES_PASS_PROMISES
+    check fails ONLY=3 REPAIR_PASSES_PREEMPTED
+    check fails ONLY=3 FORGET_PREEMPTED
+    check fails ONLY=2 NO_REPAIR
+    check fails ONLY=2 DENY_REWRITTEN
+    check fails ONLY=3 OVERWRITTEN_WITHOUT_PROMISE
+    check fails ONLY=3 SET_AT_OWNER OWN_WRITE_IGNORES_BALLOTS
+    check fails ONLY=2 MAX_BALLOT=2 "$forwarded" NO_FENCE
+    check fails ONLY=2 MAX_BALLOT=1 "$forwarded" NO_MAX_BALLOT
+    check fails ONLY=2 MAX_BALLOT=2 "$forwarded" PROPOSER_STORES_FIRST
+}
+
+partition_move() {
+    model=partition-move.pml
+    echo "Partition moves:"
+    check holds REPLICAS=3
+    check holds REPLICAS=3 CRASHES=1
+    check holds REPLICAS=2 MOVES=2
+    check holds REPLICAS=1 MOVES=2
+    check holds REPLICAS=3 REMOVALS=2
+    check holds REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1
+    check holds REPLICAS=4 REMOVALS=2 MOVES=0
+    check holds REPLICAS=5 REMOVALS=2 MOVES=0
+
+    echo "Variants without one rule, which must fail:"
+    check fails REPLICAS=3 NO_EPOCH_CHECK
+    check fails REPLICAS=3 ONE_SOURCE
+    check fails REPLICAS=3 NO_DRAIN
+    check fails REPLICAS=2 MOVES=2 PLAIN_MAJORITY
+    check fails REPLICAS=3 CRASHES=1 RECOVER_FROM_NEW_OWNER
+    check fails REPLICAS=3 CRASHES=1 RECOVER_IN_OLD_EPOCH
+    check fails REPLICAS=5 REMOVALS=1 MOVES=0 MAJORITY_AFTER_REMOVAL
+    check fails REPLICAS=3 REMOVALS=2 MOVES=0 FORGET_REMOVALS
+    check fails REPLICAS=3 REMOVALS=1 MOVES=0 CRASHES=1 COUNT_RECOVERING_OWNERS
+}
+
+case "${1:-}" in
+    atomic-commands) atomic_commands ;;
+    partition-move) partition_move ;;
+    "") atomic_commands; partition_move ;;
+    *) echo "usage: $0 [atomic-commands|partition-move]" >&2; exit 2 ;;
+esac
 
 echo "$checked configurations, $failures unexpected results"
 [ "$failures" = 0 ]

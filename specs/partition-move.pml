@@ -149,7 +149,10 @@ bool missedFirstWrite;
 #define FOR_ANY_NODE(step) \
     OPTION(step, 0) OPTION(step, 1) OPTION(step, 2) OPTION(step, 3) OPTION(step, 4) OPTION(step, 5)
 
-/* Stores a version if it is newer. A write ends the promises at or below its version. */
+/*
+ * Stores a version if it is newer. An accept ends the promises at or below its ballot. A plain write
+ * ends none, but needs no case of its own, because it has the lowest version here.
+ */
 inline merge(n, newVersion) {
     if
     :: newVersion > stored[n] ->

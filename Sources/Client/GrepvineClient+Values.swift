@@ -63,7 +63,7 @@ extension Client {
     ///   - contentType: The format of the value, stored with it for readers and tools. Nil means
     ///     `text` for a string and `bytes` otherwise.
     ///   - expiration: `.never`, `.keep` to retain the current expiry, `.at` a time, or `.after` a
-    ///     duration measured on the cluster's clock.
+    ///     duration measured on the cluster's clock. `.keep` needs a majority at every level.
     ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
     ///   - version: To retry a write that may have been applied, the `version` of its failure. Pass
     ///     the same value and expiration. The write then takes effect at most once and never
@@ -91,6 +91,9 @@ extension Client {
 
     /// Deletes a key, like Redis's `DEL`.
     ///
+    /// At `.quorum` and `.all`, a delete is a Paxos round: `existed` is exact, and a failure has no
+    /// `version` to retry under.
+    ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
     ///   - consistency: The consistency level, or nil for the configuration's `writeConsistency`.
@@ -112,7 +115,7 @@ extension Client {
 
     /// Sets the time to live of a key, like Redis's `PEXPIRE`.
     ///
-    /// A change of expiry can need a majority of the key's owners even at `.one`.
+    /// A change of expiry needs a majority of the owners at every level, and resets the key's age.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
@@ -133,7 +136,7 @@ extension Client {
 
     /// Sets the time at which a key expires, like Redis's `PEXPIREAT`.
     ///
-    /// A change of expiry can need a majority of the key's owners even at `.one`.
+    /// A change of expiry needs a majority of the owners at every level, and resets the key's age.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.
@@ -154,7 +157,7 @@ extension Client {
 
     /// Removes the expiry of a key, like Redis's `PERSIST`.
     ///
-    /// A change of expiry can need a majority of the key's owners even at `.one`.
+    /// A change of expiry needs a majority of the owners at every level, and resets the key's age.
     ///
     /// - Parameters:
     ///   - key: The key, 1 to 65,535 bytes.

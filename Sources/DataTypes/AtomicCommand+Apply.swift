@@ -59,7 +59,9 @@ extension AtomicCommand {
     /// Applies the command to the value and returns the reply. An error reply leaves the value
     /// unchanged.
     package func apply(to value: inout StoredValue?, _ context: Context) -> CommandReply {
-        guard !isNoOp else { return value.map { .bytes($0.bytes) } ?? .null }
+        guard !isNoOp else {
+            return value.flatMap { arguments.isEmpty ? .bytes($0.bytes) : nil } ?? .null
+        }
         if let reply = apply(toChunksOf: &value, context) { return reply }
         if let count = push(to: &value, context) { return .count(count) }
         if let id = appendEntry(to: &value, context) { return .bytes(id.text) }

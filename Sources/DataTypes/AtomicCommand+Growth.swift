@@ -16,7 +16,7 @@ extension AtomicCommand {
         "del", "unlink", "getdel", "delifeq", "getex", "expire", "pexpire", "expireat", "pexpireat",
         "persist", "lpop", "rpop", "lrem", "ltrim", "hdel", "hgetdel", "hpersist", "srem", "spop",
         "zrem", "zpopmin", "zpopmax", "zremrangebyrank", "zremrangebyscore", "zremrangebylex",
-        "xdel", "xtrim", "xack", reservedSystemWriteName,
+        "xdel", "xtrim", "xack", reservedSystemWriteName, Mutation.deleteName, Mutation.expireName,
     ]
 
     /// The growth of each command that has a definition and may write.

@@ -180,6 +180,7 @@ extension RecordStore {
         if source.contentType.isCollection { collections.add(source.key, source.contentType) }
         if source.contentType.isChunk { chunkDirectory.insert(Array(source.key)) }
         if source.contentType.isHidden {
+            if source.contentType == .commit { commitRecords.insert(Key(Array(source.key))) }
             partitions[number].internalValues += 1
             totals.internalValues += 1
             if expiry != 0 {
@@ -203,6 +204,7 @@ extension RecordStore {
             collections.removeChunk(of: collection)
         }
         if record.contentType.isHidden {
+            if record.contentType == .commit { commitRecords.remove(Key(Array(record.key))) }
             partitions[partition].internalValues -= 1
             totals.internalValues -= 1
             if expiry != 0 {

@@ -24,6 +24,8 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     var evictor: EvictionScanState
     var versionHistory = SupersededVersions()
     var chunkDirectory = ChunkDirectory()
+    /// The keys of the stored commit records and their parts.
+    package internal(set) var commitRecords: Set<Key> = []
     package internal(set) var collections = CollectionRegistry()
     package var keyChanges = KeyChangeBuffer()
     /// The partition of each record found corrupt on disk since the last `takeCorruptPartitions`.
@@ -119,6 +121,10 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
     /// The number of system records and commit records that have an expiry.
     package var expiringInternalKeys: Int { totals.expiringInternalValues }
 
+    package func hash(of key: Key) -> KeyHash {
+        key.bytes.withUnsafeBytes { hash(of: $0, partition: Partition(of: key)) }
+    }
+
     /// Whether any value's record is larger than 4 KiB.
     package var hasLargeRecords: Bool { totals.largeValues > 0 || hasLargeCompressedValues }
     package var hasLargeCompressedValues: Bool { dictionaries.largeValues > 0 }
@@ -186,7 +192,7 @@ package struct RecordStore: ~Copyable, @unchecked Sendable {
         partitions.update(repeating: PartitionCounters(), count: Partition.count)
         totals = PartitionCounters()
         databases = [:]
-        chunkDirectory = ChunkDirectory()
+        (chunkDirectory, commitRecords) = (ChunkDirectory(), [])
         collections.removeAll()
         compactor.reset()
         for file in dictionaries.files { segments.discard(file) }

@@ -113,7 +113,9 @@ struct FanOutTests {
 
     @Test(
         "a write that the owners' replies leave undecided is retried through a coordinator",
-        arguments: [WriteCoordinator.Reply.acceptedWhileRecovering, .promised])
+        arguments: [
+            WriteCoordinator.Reply.acceptedWhileRecovering, .acceptedWhileLocked, .promised,
+        ])
     func undecided(_ reply: WriteCoordinator.Reply) async throws {
         try await withOwners { client, cluster in
             for node in ownersInOrder(cluster).dropFirst() {

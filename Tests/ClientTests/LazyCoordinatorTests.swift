@@ -110,7 +110,7 @@ struct LazyCoordinatorTests {
         let others: [WriteCoordinator.Reply] = [
             .acceptedWhileRecovering, .superseded(Self.new), .supersededMayHaveHeld(Self.new),
             .belowHorizon(Self.new.clock, wasNeverHeld: true), .notOwner(epoch: 2), .overloaded,
-            .promised, .refused(.clockSkew), .unreachable, .lost,
+            .promised, .acceptedWhileLocked, .refused(.clockSkew), .unreachable, .lost,
         ]
         var random = SeededGenerator(seed: 1)
         for _ in 0..<2000 {
@@ -122,7 +122,7 @@ struct LazyCoordinatorTests {
                     random.next() % 3 == 0
                     ? others[.random(in: others.indices, using: &random)] : .accepted
                 let step = lazy.receive(reply, at: index)
-                let general = eager.receive(reply, from: owners[index], attempt: Self.old)
+                let general = eager.receive(reply, from: owners[index])
                 try #require(step == LazyWriteCoordinator.Step(general))
                 let state = lazy.coordinator
                 try #require(state.missing == eager.missing && state.holders == eager.holders)

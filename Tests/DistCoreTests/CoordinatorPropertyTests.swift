@@ -7,7 +7,6 @@ import Testing
 struct CoordinatorPropertyTests {
     private struct Message {
         let owner: Int
-        let version: Version
         let reply: WriteCoordinator.Reply
     }
 
@@ -28,7 +27,7 @@ struct CoordinatorPropertyTests {
                     default: nil
                     }
                 if let rejection {
-                    messages.append(Message(owner: owner, version: version, reply: rejection))
+                    messages.append(Message(owner: owner, reply: rejection))
                     continue
                 }
                 let reply: WriteCoordinator.Reply
@@ -43,9 +42,9 @@ struct CoordinatorPropertyTests {
                 } else {
                     reply = .superseded(stored[owner])
                 }
-                let message = Message(owner: owner, version: version, reply: reply)
+                let message = Message(owner: owner, reply: reply)
                 switch roll {
-                case 3: messages.append(Message(owner: owner, version: version, reply: .lost))
+                case 3: messages.append(Message(owner: owner, reply: .lost))
                 case 4: break
                 case 5, 6: messages += [message, message, message]
                 default: messages.append(message)
@@ -69,7 +68,6 @@ struct CoordinatorPropertyTests {
             },
             held: Array(repeating: [], count: count))
         var write = WriteCoordinator(owners: nodes(count), level: level, version: version(10, 7))
-        var sent: Set<Version> = [write.version]
         var outcomes: [WriteCoordinator.Outcome] = []
         func handle(_ step: WriteCoordinator.Step) {
             switch step {
@@ -77,24 +75,13 @@ struct CoordinatorPropertyTests {
             case .storeLocally:
                 Issue.record("the coordinator is not an owner and must not store locally")
             case .finish(let outcome): outcomes.append(outcome)
-            case .retry(let above):
-                #expect(outcomes.isEmpty)
-                // A write is retried with a new version only if no read can have returned the old
-                // one (W2).
-                let holders = replicas.held.count { $0.contains(write.version) }
-                #expect(level == .one || holders < Consistency.quorum.repliesNeeded(of: count))
-                let next = Version(
-                    clock: HybridTimestamp(rawValue: above.clock.rawValue + 1), origin: 7)
-                write.startAttempt(version: next)
-                sent.insert(next)
-                replicas.deliver(next, using: &generator)
             }
         }
         replicas.deliver(write.version, using: &generator)
         while let message = replicas.messages.popLast() {
             handle(
                 write.receive(
-                    message.reply, from: node(message.owner), attempt: message.version))
+                    message.reply, from: node(message.owner)))
             let holders = replicas.held.count { $0.contains(write.version) }
             #expect(write.holders.count <= holders)
         }
@@ -108,10 +95,14 @@ struct CoordinatorPropertyTests {
             #expect(acks >= max(1, level.repliesNeeded(of: count)))
             #expect(replicas.stored.count { $0 >= version } >= acks)
         case .failed(let quorumFailure) where quorumFailure.isDefinite:
-            #expect(sent.allSatisfy { holders($0) == 0 })
+            #expect(holders(write.version) == 0)
             #expect(write.missing.isEmpty)
-        case .failed: break
-        case .conflict, nil: Issue.record("\(String(describing: outcomes.first))")
+        case .conflict(_, isDefinite: true):
+            // No read can have returned a version that has lost (W2).
+            #expect(holders(write.version) < Consistency.quorum.repliesNeeded(of: count))
+            #expect(write.missing.isEmpty)
+        case .failed, .conflict: break
+        case nil: Issue.record("the write has no outcome")
         }
     }
 

@@ -17,17 +17,17 @@ struct JointQuorumTests {
         var step = WriteCoordinator.Step.wait
         for (reply, owner) in zip(replies, owners) {
             #expect(step == .wait, "decided before the reply of \(owner)")
-            step = write.receive(reply, from: owner, attempt: version(5))
+            step = write.receive(reply, from: owner)
         }
         return step
     }
 
     private static func jointWrite(
-        _ level: Consistency = .quorum, _ source: WriteCoordinator.VersionSource = .localClock
+        _ level: Consistency = .quorum, _ kind: WriteCoordinator.Kind = .new
     ) -> WriteCoordinator {
         WriteCoordinator(
             owners: nodes(4), rule: .joint, level: level, version: version(5),
-            versionSource: source)
+            kind: kind)
     }
 
     @Test(
@@ -71,7 +71,7 @@ struct JointQuorumTests {
         "a quorum read decides a write that only half of the joint owners hold (W2)",
         arguments: [
             (4, WriteCoordinator.Step.wait), (5, .finish(.written(version(5), acks: 3))),
-            (9, .retry(above: version(9))),
+            (9, .finish(.conflict(version(9), isDefinite: true))),
         ])
     func confirmingRead(found: Int, expected: WriteCoordinator.Step) {
         var write = Self.jointWrite()
@@ -82,18 +82,18 @@ struct JointQuorumTests {
         #expect(decision == expected)
     }
 
-    @Test("a write that no quorum can hold before or after the move is retried at once (W2)")
-    func retry() {
+    @Test("a write that no quorum can hold before or after the move has lost at once (W2)")
+    func lost() {
         var write = Self.jointWrite()
         let replies = [.accepted, Self.newer, Self.newer, Self.newer]
         let step = Self.receive(replies, from: nodes(4), &write)
-        #expect(step == .retry(above: version(9)))
+        #expect(step == .finish(.conflict(version(9), isDefinite: true)))
     }
 
     @Test("a resent version that a quorum of the previous epoch holds may have been read")
     func previousEpoch() {
         var (own, resent) = (
-            Self.jointWrite(.quorum, .existing), Self.jointWrite(.quorum, .existing)
+            Self.jointWrite(.quorum, .resent), Self.jointWrite(.quorum, .resent)
         )
         resent.includePreviousEpoch()
         let replies = [.accepted, .accepted, Self.newer, Self.newer]
@@ -132,14 +132,14 @@ struct JointQuorumTests {
     }
 
     @Test(
-        "a write is not retried if a former owner may have completed its quorum (W2)",
-        arguments: [(first: 0, isRetried: true), (1, false)])
-    func departedOwner(first: Int, isRetried: Bool) {
+        "a write has not lost if a former owner may have completed its quorum (W2)",
+        arguments: [(first: 0, hasLost: true), (1, false)])
+    func departedOwner(first: Int, hasLost: Bool) {
         var write = WriteCoordinator(owners: nodes(3), level: .quorum, version: version(5))
         let owners = (first..<first + 3).map(node)
         write.reroute(to: owners, rule: .majority)
         let step = Self.receive([.accepted, Self.newer, Self.newer], from: owners, &write)
-        #expect(step != .wait && (step == .retry(above: version(9))) == isRetried)
+        #expect(step == .finish(.conflict(version(9), isDefinite: hasLost)))
     }
 
     @Test(

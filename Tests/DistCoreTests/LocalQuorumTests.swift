@@ -26,7 +26,7 @@ struct LocalQuorumTests {
         _ write: WriteCoordinator, _ replies: [(owner: Int, reply: WriteCoordinator.Reply)]
     ) -> [WriteCoordinator.Step] {
         var write = write
-        return replies.map { write.receive($0.reply, from: node($0.owner), attempt: version(10)) }
+        return replies.map { write.receive($0.reply, from: node($0.owner)) }
     }
 
     private static func record(_ clock: Int) -> Record {
@@ -80,8 +80,15 @@ struct LocalQuorumTests {
         let steps = Self.steps(
             Self.write(), [(3, newer), (4, newer), (0, .lost), (1, .lost), (2, .lost)])
         #expect(steps.dropLast().allSatisfy { $0 == .wait })
-        guard case .finish(.failed(let failure))? = steps.last else {
-            Issue.record("the write ended with \(steps)")
+        #expect(steps.last == .finish(.conflict(version(20), isDefinite: false)))
+    }
+
+    @Test("a failure counts the local owners only")
+    func failure() {
+        var write = Self.write()
+        let step = write.fail()
+        guard case .finish(.failed(let failure)) = step else {
+            Issue.record("the write ended with \(step)")
             return
         }
         #expect(!failure.isDefinite && failure.needed == 2 && failure.owners == 2)
@@ -91,7 +98,7 @@ struct LocalQuorumTests {
     func decidedElsewhere() {
         let newer = WriteCoordinator.Reply.superseded(version(20))
         let rejected = Self.steps(Self.write(), [(3, newer), (4, newer), (0, newer)])
-        #expect(rejected.last == .retry(above: version(20)))
+        #expect(rejected.last == .finish(.conflict(version(20), isDefinite: true)))
         let accepted = Self.steps(
             Self.write(), [(3, newer), (4, newer), (0, .accepted), (1, .accepted), (2, .accepted)])
         #expect(accepted.last == .finish(.written(version(10), acks: 5)))

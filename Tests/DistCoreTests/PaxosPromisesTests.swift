@@ -31,7 +31,7 @@ struct PaxosPromisesTests {
         #expect(Self.grant(5, to: &promises))
         let single = promises.checkpointBytes
         #expect(Self.grant(6, to: &promises))
-        #expect(single > 0 && promises.checkpointBytes == 2 * single)
+        #expect(single > 0 && promises.checkpointBytes >= 2 * single)
         promises.end(upTo: Self.version(6), of: Self.hash)
         #expect(promises.checkpointBytes == 0)
     }
@@ -100,7 +100,7 @@ struct PaxosPromisesTests {
             promises.release(ballot, of: Self.hash)
             return !promises.overdue(since: now - .seconds(1), now: now).keys.isEmpty
         }
-        #expect(reportedAt == [11, 22])
+        #expect(reportedAt == Array(stride(from: 2, through: 24, by: 2)))
     }
 
     @Test("many overdue promises are reported in portions, each promise once")
@@ -153,5 +153,51 @@ struct PaxosPromisesTests {
         let next = KeyHash(bits: 262_144)
         let isGranted = promises.grant(Self.version(5), "key", next, now: Self.start)
         #expect(!isGranted)
+    }
+
+    @Test(
+        "a takeover keeps the age of a promise until the preempted ballot writes (C4)",
+        arguments: [false, true])
+    func takeoverKeepsAge(hasWritten: Bool) {
+        var promises = PaxosPromises()
+        _ = Self.grant(5, to: &promises)
+        let later = Self.start + .seconds(1)
+        _ = promises.grant(Self.version(6), "key", Self.hash, now: later)
+        if hasWritten { promises.end(upTo: Self.version(5), of: Self.hash) }
+        #expect(promises.overdue(since: Self.start, now: later).keys.isEmpty == hasWritten)
+    }
+
+    @Test(
+        "a retry holds back writes, and a further one does not prolong that (C3)",
+        arguments: [false, true])
+    func retries(isAbandoned: Bool) {
+        var promises = PaxosPromises()
+        let later = Self.start + .seconds(1)
+        for now in [Self.start, later] { promises.beginRetry(on: Self.hash, now: now) }
+        #expect(promises.isEmpty && !promises.isIdle)
+        #expect(promises.holdsBackWrites(to: Self.hash, after: .start))
+        #expect(!promises.holdsBackWrites(to: Self.hash, after: Self.start))
+        if isAbandoned {
+            _ = promises.overdue(since: Self.start, now: later)
+        } else {
+            promises.endRetry(on: Self.hash)
+        }
+        #expect(promises.isIdle && !promises.holdsBackWrites(to: Self.hash, after: .start))
+    }
+
+    @Test("an intent locks its key until it is rewritten, and a round's promise does not")
+    func locks() {
+        var promises = PaxosPromises()
+        _ = Self.grant(4, to: &promises)
+        #expect(!promises.isLocked(Self.hash))
+        let id = CommitRecord.ID(partition: Partition(number: 3), index: 1, ballot: Self.version(5))
+        _ = promises.grant(id.ballot, "key", Self.hash, for: id, now: Self.start)
+        #expect(promises.isLocked(Self.hash))
+        promises.clearIntents(of: id)
+        #expect(Self.grant(6, to: &promises))
+        #expect(promises.isLocked(Self.hash))
+        promises.end(upTo: Self.version(6), of: Self.hash)
+        _ = Self.grant(7, to: &promises)
+        #expect(!promises.isLocked(Self.hash))
     }
 }

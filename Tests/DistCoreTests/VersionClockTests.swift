@@ -68,15 +68,16 @@ struct VersionClockTests {
         #expect(inTime)
     }
 
-    @Test("a new version exceeds a given floor, unless the floor is too far ahead (W2, V3)")
+    @Test("a new version exceeds an observed one, unless that is too far ahead (W2, V3)")
     func floor() {
         var clock = VersionClock(origin: 2)
         let floor = Version(clock: Self.clock(1_300, 7), origin: .max)
-        let above = clock.next(above: floor, at: Self.wall(1_000))
+        _ = clock.observe(floor.clock, at: Self.wall(1_000))
+        let above = clock.next(at: Self.wall(1_000))
         #expect(above == Version(clock: Self.clock(1_300, 8), origin: 2))
         let far = Version(clock: Self.clock(9_000), origin: 2)
-        let beyond = clock.next(above: far, at: Self.wall(1_000))
-        #expect(beyond == nil)
+        let isObserved = clock.observe(far.clock, at: Self.wall(1_000))
+        #expect(!isObserved)
     }
 
     @Test("a clock that was set back accepts timestamps below its own latest one (V3)")

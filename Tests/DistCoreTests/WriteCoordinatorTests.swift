@@ -6,7 +6,8 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
     enum Outcome: Sendable, Equatable {
         case pending
         case written(acks: Int)
-        case retry(Version)
+        case lost(Version)
+        case undecided(Version)
         case failed(Failure.Code, definite: Bool)
     }
 
@@ -32,32 +33,32 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
             name: "a superseded reply is not an ack",
             replies: [.accepted, .superseded(version(9))], outcome: .pending),
         WriteCase(
-            name: "superseded on a quorum: retry with a higher version",
-            replies: [.superseded(version(9)), .superseded(version(8))], outcome: .retry(version(9))
+            name: "superseded on a quorum: lost",
+            replies: [.superseded(version(9)), .superseded(version(8))], outcome: .lost(version(9))
         ),
         WriteCase(
-            name: "one owner accepted, so a read may have returned it: no retry (W2)",
+            name: "one owner accepted, so a read may have returned it: undecided (W2)",
             replies: [.accepted, .superseded(version(9)), .unreachable],
-            outcome: .failed(.conflict, definite: false)),
+            outcome: .undecided(version(9))),
         WriteCase(
-            name: "two owners may have held the version: no retry (W2)",
+            name: "two owners may have held the version: undecided (W2)",
             replies: [
                 .supersededMayHaveHeld(version(9)), .supersededMayHaveHeld(version(9)), .accepted,
             ],
-            outcome: .failed(.conflict, definite: false)),
+            outcome: .undecided(version(9))),
         WriteCase(
-            name: "no owner accepted, though two may have held the version: retry (W2)",
+            name: "no owner accepted, though two may have held the version: lost (W2)",
             replies: [
                 .supersededMayHaveHeld(version(9)), .superseded(version(8)),
                 .supersededMayHaveHeld(version(9)),
             ],
-            outcome: .retry(version(9))),
+            outcome: .lost(version(9))),
         WriteCase(
-            name: "below the purge horizon on a quorum: retry above the horizon",
+            name: "below the purge horizon on a quorum: lost",
             replies: [
                 .belowHorizon(HybridTimestamp(rawValue: 9), wasNeverHeld: true),
                 .belowHorizon(HybridTimestamp(rawValue: 8), wasNeverHeld: true),
-            ], outcome: .retry(version(9, .max))),
+            ], outcome: .lost(version(9, .max))),
         WriteCase(
             name: "a quorum accepted and the last owner has a later version: satisfies ALL",
             level: .all,
@@ -95,6 +96,9 @@ struct WriteCase: Sendable, CustomTestStringConvertible {
             replies: [.acceptedWhileRecovering, .unreachable],
             outcome: .failed(.unavailable, definite: false)),
         WriteCase(
+            name: "a locked owner satisfies ONE", level: .one, replies: [.acceptedWhileLocked],
+            outcome: .written(acks: 1)),
+        WriteCase(
             name: "a not-owner reply is never an ack",
             replies: [.notOwner(epoch: 5), .notOwner(epoch: 4)],
             outcome: .failed(.notOwner, definite: false)),
@@ -107,12 +111,12 @@ struct WriteCoordinatorTests {
 
     private static func write(
         _ level: Consistency, owners: Int = 3,
-        versionSource: WriteCoordinator.VersionSource = .localClock,
+        kind: WriteCoordinator.Kind = .new,
         deferredLocal: NodeID? = nil
     ) -> WriteCoordinator {
         WriteCoordinator(
             owners: nodes(owners), level: level, version: self.writeVersion,
-            versionSource: versionSource,
+            kind: kind,
             deferredLocal: deferredLocal)
     }
 
@@ -121,13 +125,13 @@ struct WriteCoordinatorTests {
         var write = Self.write(sample.level)
         var end = WriteCase.Outcome.pending
         for (owner, reply) in sample.replies.enumerated() where end == .pending {
-            switch write.receive(reply, from: node(owner), attempt: Self.writeVersion) {
+            switch write.receive(reply, from: node(owner)) {
             case .wait: break
             case .storeLocally:
                 Issue.record("the coordinator is not an owner and must not store locally")
-            case .retry(let above): end = .retry(above)
             case .finish(.written(_, let acks)): end = .written(acks: acks)
-            case .finish(.conflict): Issue.record("an unconditional write ended in a conflict")
+            case .finish(.conflict(let newer, let isDefinite)):
+                end = isDefinite ? .lost(newer) : .undecided(newer)
             case .finish(.failed(let quorumFailure)):
                 end = .failed(quorumFailure.code, definite: quorumFailure.isDefinite)
                 #expect(quorumFailure.version == Self.writeVersion)
@@ -136,56 +140,41 @@ struct WriteCoordinatorTests {
         #expect(end == sample.outcome)
     }
 
-    @Test("duplicate acks and acks from non-owners or old attempts are ignored (W1, W3)")
+    @Test("duplicate acks and acks from non-owners are ignored (W1, W3)")
     func duplicates() {
         var write = Self.write(.quorum)
-        #expect(write.receive(.accepted, from: node(0), attempt: Self.writeVersion) == .wait)
-        #expect(write.receive(.accepted, from: node(0), attempt: Self.writeVersion) == .wait)
-        #expect(write.receive(.accepted, from: node(9), attempt: Self.writeVersion) == .wait)
-        #expect(write.receive(.accepted, from: node(1), attempt: version(4)) == .wait)
+        #expect(write.receive(.accepted, from: node(0)) == .wait)
+        #expect(write.receive(.accepted, from: node(0)) == .wait)
+        #expect(write.receive(.accepted, from: node(9)) == .wait)
         #expect(write.acks == 1)
         #expect(write.missing == [node(1), node(2)])
     }
 
-    @Test("a retry with a new version starts with zero acks (W2)")
-    func retryWithNewVersion() {
-        var write = Self.write(.quorum)
-        _ = write.receive(.accepted, from: node(0), attempt: Self.writeVersion)
-        _ = write.receive(.superseded(version(9)), from: node(1), attempt: Self.writeVersion)
-        let step = write.receive(.superseded(version(7)), from: node(2), attempt: Self.writeVersion)
-        #expect(step == .retry(above: version(9)))
-        #expect(write.receive(.accepted, from: node(2), attempt: Self.writeVersion) == .wait)
-        write.startAttempt(version: version(10))
-        #expect(write.acks == 0)
-        #expect(write.receive(.accepted, from: node(1), attempt: Self.writeVersion) == .wait)
-        #expect(write.receive(.accepted, from: node(1), attempt: version(10)) == .wait)
-        let last = write.receive(.accepted, from: node(2), attempt: version(10))
-        #expect(last == .finish(.written(version(10), acks: 2)))
-        #expect(write.attempts == 2)
+    @Test("a write that only a minority can hold has lost, and is not sent again (W2)")
+    func lost() {
+        var write = Self.write(.quorum, owners: 5)
+        _ = write.receive(.accepted, from: node(0))
+        let steps = (1...3).map { write.receive(.superseded(version(10 - $0)), from: node($0)) }
+        #expect(steps == [.wait, .wait, .finish(.conflict(version(9), isDefinite: true))])
+        #expect(write.missing.isEmpty && !write.isCertainlyAbsent)
     }
 
     @Test(
-        "a failure is indefinite if an earlier attempt was stored", arguments: [true, false])
-    func indefiniteAcrossAttempts(wasStored: Bool) {
-        var write = Self.write(.one, owners: 2)
-        _ = write.receive(.superseded(version(9)), from: node(0), attempt: Self.writeVersion)
-        _ = write.receive(.superseded(version(9)), from: node(1), attempt: Self.writeVersion)
-        write.startAttempt(version: version(10))
-        if wasStored { _ = write.receive(.accepted, from: node(0), attempt: Self.writeVersion) }
-        _ = write.receive(.unreachable, from: node(0), attempt: version(10))
-        let step = write.receive(.unreachable, from: node(1), attempt: version(10))
-        guard case .finish(.failed(let quorumFailure)) = step else {
-            Issue.record("expected a failure, got \(step)")
-            return
-        }
-        #expect(quorumFailure.isDefinite == !wasStored)
-        #expect(write.missing.isEmpty == !wasStored, "nothing is sent after a definite failure")
+        "an unreachable owner may hold a write once it was sent again (W4)",
+        arguments: [true, false])
+    func retransmissionToUnreachableOwner(isResent: Bool) {
+        var write = Self.write(.quorum, deferredLocal: node(0))
+        _ = write.receive(.unreachable, from: node(2))
+        if isResent { write.recordRetransmission(to: node(2)) }
+        let step = write.receive(.superseded(version(9)), from: node(1))
+        #expect(step == (isResent ? .wait : .finish(.conflict(version(9), isDefinite: true))))
+        #expect(write.isCertainlyAbsent == !isResent)
     }
 
     @Test("a timeout is indefinite and reports the version and the missing owners (W4)")
     func timeout() {
         var write = Self.write(.quorum)
-        _ = write.receive(.accepted, from: node(1), attempt: Self.writeVersion)
+        _ = write.receive(.accepted, from: node(1))
         guard case .finish(.failed(let quorumFailure)) = write.fail() else {
             Issue.record("no end")
             return
@@ -205,8 +194,8 @@ struct WriteCoordinatorTests {
     @Test("a failure lists out-of-memory owners separately from unreachable ones (E1)")
     func full() {
         var write = Self.write(.quorum)
-        _ = write.receive(.overloaded, from: node(0), attempt: Self.writeVersion)
-        let step = write.receive(.unreachable, from: node(2), attempt: Self.writeVersion)
+        _ = write.receive(.overloaded, from: node(0))
+        let step = write.receive(.unreachable, from: node(2))
         guard case .finish(.failed(let quorumFailure)) = step else {
             Issue.record("no end")
             return
@@ -222,30 +211,31 @@ struct WriteCoordinatorTests {
     func lateReplies() {
         var write = Self.write(.one)
         #expect(
-            write.receive(.accepted, from: node(2), attempt: Self.writeVersion)
+            write.receive(.accepted, from: node(2))
                 == .finish(.written(Self.writeVersion, acks: 1)))
-        #expect(write.receive(.unreachable, from: node(0), attempt: Self.writeVersion) == .wait)
+        #expect(write.receive(.unreachable, from: node(0)) == .wait)
         #expect(write.missing == [node(0), node(1)])
-        #expect(write.receive(.accepted, from: node(1), attempt: Self.writeVersion) == .wait)
-        #expect(write.receive(.accepted, from: node(0), attempt: Self.writeVersion) == .wait)
+        #expect(write.receive(.accepted, from: node(1)) == .wait)
+        #expect(write.receive(.accepted, from: node(0)) == .wait)
         #expect(write.acks == 3)
         #expect(write.missing.isEmpty)
         #expect(write.isDrained)
     }
 
-    @Test("a superseded write of an existing version ends in a conflict, not a retry (W4)")
+    @Test("a superseded write of an existing version ends in a conflict (W4)")
     func conflict() {
-        var write = Self.write(.quorum, versionSource: .existing)
-        _ = write.receive(.superseded(version(4)), from: node(0), attempt: Self.writeVersion)
-        let step = write.receive(.superseded(version(9)), from: node(1), attempt: Self.writeVersion)
+        var write = Self.write(.quorum, kind: .resent)
+        _ = write.receive(.superseded(version(4)), from: node(0))
+        let step = write.receive(.superseded(version(9)), from: node(1))
         #expect(step == .finish(.conflict(version(9), isDefinite: true)))
         #expect(write.missing.isEmpty)
 
-        write = Self.write(.quorum, versionSource: .existing)
+        write = Self.write(.quorum, kind: .resent)
         _ = write.receive(
-            .supersededMayHaveHeld(version(4)), from: node(0), attempt: Self.writeVersion)
-        let indefinite = write.receive(
-            .superseded(version(9)), from: node(1), attempt: Self.writeVersion)
+            .supersededMayHaveHeld(version(4)), from: node(0))
+        let open = write.receive(.superseded(version(9)), from: node(1))
+        #expect(open == .wait, "the third owner can still show that the write has lost")
+        let indefinite = write.receive(.accepted, from: node(2))
         #expect(indefinite == .finish(.conflict(version(9), isDefinite: false)))
     }
 
@@ -254,13 +244,13 @@ struct WriteCoordinatorTests {
         var write = Self.write(.quorum, deferredLocal: node(0))
         #expect(write.missing == [node(1), node(2)])
         #expect(
-            write.receive(.accepted, from: node(2), attempt: Self.writeVersion) == .storeLocally)
-        let step = write.receive(.accepted, from: node(0), attempt: Self.writeVersion)
+            write.receive(.accepted, from: node(2)) == .storeLocally)
+        let step = write.receive(.accepted, from: node(0))
         #expect(step == .finish(.written(Self.writeVersion, acks: 2)))
 
         write = Self.write(.quorum, deferredLocal: node(0))
-        _ = write.receive(.refused(.clockSkew), from: node(1), attempt: Self.writeVersion)
-        let end = write.receive(.refused(.clockSkew), from: node(2), attempt: Self.writeVersion)
+        _ = write.receive(.refused(.clockSkew), from: node(1))
+        let end = write.receive(.refused(.clockSkew), from: node(2))
         guard case .finish(.failed(let quorumFailure)) = end else {
             Issue.record("\(end)")
             return
@@ -268,21 +258,18 @@ struct WriteCoordinatorTests {
         #expect(quorumFailure.isDefinite && quorumFailure.code == .clockSkew)
 
         // The same holds for the result of an atomic command while the third owner is unreachable.
-        write = Self.write(.quorum, versionSource: .existing, deferredLocal: node(0))
-        _ = write.receive(.unreachable, from: node(2), attempt: Self.writeVersion)
+        write = Self.write(.quorum, kind: .resent, deferredLocal: node(0))
+        _ = write.receive(.unreachable, from: node(2))
         let superseded = write.receive(
-            .superseded(version(9)), from: node(1), attempt: Self.writeVersion)
+            .superseded(version(9)), from: node(1))
         #expect(superseded == .finish(.conflict(version(9), isDefinite: true)))
 
-        // One owner never held the version and the local one never will, so no read can have
-        // returned it.
+        // One rejection decides nothing, because read repair may store the version locally.
         write = Self.write(.quorum, deferredLocal: node(0))
-        let retry = write.receive(
-            .superseded(version(9)), from: node(1), attempt: Self.writeVersion)
-        #expect(retry == .retry(above: version(9)))
-        #expect(write.cancelRetry(.accepted) == .wait, "read repair has stored the version locally")
+        #expect(write.receive(.superseded(version(9)), from: node(1)) == .wait)
+        #expect(write.receive(.accepted, from: node(0)) == .wait)
         #expect(
-            write.receive(.accepted, from: node(2), attempt: Self.writeVersion)
+            write.receive(.accepted, from: node(2))
                 == .finish(.written(Self.writeVersion, acks: 3)))
     }
 
@@ -291,26 +278,26 @@ struct WriteCoordinatorTests {
         arguments: [nil, WriteCoordinator.Reply.lost, .acceptedWhileRecovering])
     func silentOwner(_ third: WriteCoordinator.Reply?) {
         // The third owner may hold the version, and read repair may copy it to the local replica.
-        var write = Self.write(.quorum, versionSource: .existing, deferredLocal: node(0))
-        if let third { _ = write.receive(third, from: node(2), attempt: Self.writeVersion) }
+        var write = Self.write(.quorum, kind: .resent, deferredLocal: node(0))
+        if let third { _ = write.receive(third, from: node(2)) }
         #expect(!write.needsQuorumRead)
-        let open = write.receive(.superseded(version(9)), from: node(1), attempt: Self.writeVersion)
+        let open = write.receive(.superseded(version(9)), from: node(1))
         #expect(open == .wait)
         #expect(write.needsQuorumRead)
-        let end = write.receive(.superseded(version(9)), from: node(0), attempt: Self.writeVersion)
+        let end = write.receive(.superseded(version(9)), from: node(0))
         #expect(end == .finish(.conflict(version(9), isDefinite: true)))
         #expect(!write.needsQuorumRead)
     }
 
     @Test("a quorum read resolves a write with one ack, one rejection and a recovering owner")
     func resolvedByQuorumRead() {
-        var undecided = Self.write(.quorum, versionSource: .existing)
+        var undecided = Self.write(.quorum, kind: .resent)
         let replies = [
             WriteCoordinator.Reply.accepted, .superseded(version(9)), .acceptedWhileRecovering,
         ]
         for (owner, reply) in replies.enumerated() {
             #expect(
-                undecided.receive(reply, from: node(owner), attempt: Self.writeVersion) == .wait)
+                undecided.receive(reply, from: node(owner)) == .wait)
         }
         #expect(undecided.needsQuorumRead)
         #expect(
@@ -325,10 +312,10 @@ struct WriteCoordinatorTests {
         #expect(undecided.receiveQuorumRead(version(9)) == .wait)
         #expect(undecided.missing == [node(2)])
         var applied = undecided
-        let late = applied.receive(.accepted, from: node(2), attempt: Self.writeVersion)
+        let late = applied.receive(.accepted, from: node(2))
         #expect(late == .finish(.written(Self.writeVersion, acks: 3)))
         let end = undecided.receive(
-            .acceptedWhileRecovering, from: node(2), attempt: Self.writeVersion)
+            .acceptedWhileRecovering, from: node(2))
         #expect(end == .finish(.conflict(version(9), isDefinite: true)))
 
     }
@@ -337,43 +324,35 @@ struct WriteCoordinatorTests {
         "a write stays undecided while read repair could still copy it to a third owner",
         arguments: [nil, WriteCoordinator.Reply.promised, .overloaded, .unreachable])
     func mayHaveBeenApplied(_ third: WriteCoordinator.Reply?) {
-        var open = Self.write(.quorum, versionSource: .existing)
-        _ = open.receive(.accepted, from: node(0), attempt: Self.writeVersion)
-        if let third { _ = open.receive(third, from: node(2), attempt: Self.writeVersion) }
-        _ = open.receive(.superseded(version(9)), from: node(1), attempt: Self.writeVersion)
+        var open = Self.write(.quorum, kind: .resent)
+        _ = open.receive(.accepted, from: node(0))
+        if let third { _ = open.receive(third, from: node(2)) }
+        _ = open.receive(.superseded(version(9)), from: node(1))
         #expect(!open.needsQuorumRead)
         #expect(open.receiveQuorumRead(version(9)) == .wait)
     }
 
-    @Test("a superseded reply is an ack if the version was chosen above a quorum's (W2)")
-    func majority() {
-        var write = Self.write(.quorum, versionSource: .aboveQuorum)
-        _ = write.receive(.superseded(version(9)), from: node(0), attempt: Self.writeVersion)
-        let end = write.receive(
-            .supersededMayHaveHeld(version(8)), from: node(2), attempt: Self.writeVersion)
-        #expect(end == .finish(.written(Self.writeVersion, acks: 2)))
-
-        write = Self.write(.quorum, versionSource: .aboveQuorum)
-        _ = write.receive(.superseded(version(90)), from: node(0), attempt: Self.writeVersion)
-        let horizon = HybridTimestamp(rawValue: 9)
-        _ = write.receive(
-            .belowHorizon(horizon, wasNeverHeld: false), from: node(1), attempt: Self.writeVersion)
-        let retry = write.receive(
-            .belowHorizon(horizon, wasNeverHeld: true), from: node(2), attempt: Self.writeVersion)
-        #expect(
-            retry == .retry(above: version(9, .max)),
-            "the retry is above the purge horizon and below the later write")
+    @Test(
+        "a committed write is complete once a quorum has moved past it",
+        arguments: [
+            WriteCoordinator.Reply.superseded(version(9)), .supersededMayHaveHeld(version(9)),
+            .belowHorizon(HybridTimestamp(rawValue: 9), wasNeverHeld: true),
+        ])
+    func committed(_ reply: WriteCoordinator.Reply) {
+        var write = Self.write(.quorum, kind: .committed)
+        let steps = nodes(2).map { write.receive(reply, from: $0) }
+        #expect(steps == [.wait, .finish(.written(Self.writeVersion, acks: 2))])
     }
 
-    @Test("a second attempt exceeds all earlier versions, so no third is needed (W2)")
-    func contention() {
+    @Test("a write above an intent counts towards QUORUM only after the intent has ended (C3)")
+    func acceptedWhileLocked() {
         var write = Self.write(.quorum)
-        _ = write.receive(.superseded(version(10)), from: node(0), attempt: Self.writeVersion)
-        _ = write.receive(.superseded(version(12)), from: node(1), attempt: Self.writeVersion)
-        write.startAttempt(version: version(13))
-        _ = write.receive(.superseded(version(20)), from: node(0), attempt: version(13))
-        let end = write.receive(.superseded(version(21)), from: node(1), attempt: version(13))
-        #expect(end == .finish(.written(version(13), acks: 2)))
+        let replies: [WriteCoordinator.Reply] = [.accepted, .acceptedWhileLocked, .unreachable]
+        let steps = zip(replies, nodes(3)).map { write.receive($0, from: $1) }
+        #expect(steps == [.wait, .wait, .wait])
+        #expect(write.promised == [node(1)] && write.holders == nodes(2))
+        let end = write.receive(.accepted, from: node(1))
+        #expect(end == .finish(.written(Self.writeVersion, acks: 2)))
     }
 
     @Test("with too few live owners a write fails before sending and names the others (W5)")
@@ -390,13 +369,13 @@ struct WriteCoordinatorTests {
     @Test("a write is resent to a recovering owner only until the level is reached")
     func resendsToRecoveringOwner() {
         var write = Self.write(.quorum)
-        _ = write.receive(.acceptedWhileRecovering, from: node(0), attempt: Self.writeVersion)
-        _ = write.receive(.accepted, from: node(1), attempt: Self.writeVersion)
+        _ = write.receive(.acceptedWhileRecovering, from: node(0))
+        _ = write.receive(.accepted, from: node(1))
         #expect(write.missing == [node(0), node(2)])
-        let step = write.receive(.accepted, from: node(0), attempt: Self.writeVersion)
+        let step = write.receive(.accepted, from: node(0))
         #expect(step == .finish(.written(Self.writeVersion, acks: 2)))
         #expect(write.missing == [node(2)])
-        _ = write.receive(.acceptedWhileRecovering, from: node(2), attempt: Self.writeVersion)
+        _ = write.receive(.acceptedWhileRecovering, from: node(2))
         #expect(write.missing == [])
     }
 
@@ -406,10 +385,10 @@ struct WriteCoordinatorTests {
     func repeated(_ reply: WriteCoordinator.Reply) {
         for (isRepeated, isDefinite) in [(false, true), (true, false)] {
             var write = Self.write(.one)
-            if isRepeated { write.recordRetransmission() }
-            _ = write.receive(reply, from: node(0), attempt: Self.writeVersion)
-            _ = write.receive(reply, from: node(1), attempt: Self.writeVersion)
-            let step = write.receive(reply, from: node(2), attempt: Self.writeVersion)
+            if isRepeated { write.recordRetransmission(to: node(0)) }
+            _ = write.receive(reply, from: node(0))
+            _ = write.receive(reply, from: node(1))
+            let step = write.receive(reply, from: node(2))
             guard case .finish(.failed(let quorumFailure)) = step else {
                 Issue.record("\(step)")
                 continue

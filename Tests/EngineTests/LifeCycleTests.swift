@@ -23,13 +23,23 @@ struct LifeCycleTests {
     @Test(
         "a command is answered as soon as the links to its peers close",
         arguments: [
-            "GET k", "SET k v", "DEL k", "FLUSHALL", "DBSIZE", "PUBLISH c m", "PUBSUB NUMPAT",
+            "GET k", "SET k v", "FLUSHALL", "DBSIZE", "PUBLISH c m", "PUBSUB NUMPAT",
         ])
     func commands(_ line: String) {
         let command = TestRedisClient.command(line.split(separator: " ").map(String.init))
         #expect(cluster.client.send(command) == "")
         closeLinks()
         #expect(cluster.client.proceed() != "")
+    }
+
+    @Test(
+        "a forwarded command is answered when its window ends after the links have closed (C6)",
+        arguments: ["DEL", "INCR"])
+    func forwardedCommands(_ name: String) {
+        #expect(cluster.client.call(name, "k") == "")
+        closeLinks()
+        test.advance(.milliseconds(250))
+        #expect(cluster.client.proceed().contains("may have been applied"))
     }
 
     @Test("a status query fails when the link to its member closes, and others keep waiting")

@@ -57,6 +57,12 @@ struct MessageKind: CustomTestStringConvertible, Sendable {
 
     private static let outcomeRecovery = [
         MessageKind(
+            name: "promiseRelease",
+            samples: [false, true].map {
+                PromiseReleaseMessage(ballot: version, key: record.key, willRetry: $0).encoded()
+            }
+        ) { PromiseReleaseMessage(decoding: $0)?.encoded() },
+        MessageKind(
             name: "outcomeQuery",
             samples: [nil, version].map {
                 ForwardedCommandOutcomeQuery(

@@ -55,6 +55,9 @@ final class TestNode {
         move(end - now.instant)
     }
 
+    /// Advances time in one step, as for a process that was suspended.
+    func pause(for time: Duration) { move(time) }
+
     private func move(_ step: Duration) {
         now = MonotonicAndWallTime(instant: now.instant + step, wall: now.wall + step)
         node.handle(.wake, at: now)

@@ -28,16 +28,17 @@ struct NodeStructureTests {
     private static let exempt = [
         "linkDown": [
             // These wait for requests that other components run, or check reachability themselves.
-            "ingest", "jobs", "access",
+            "ingest", "jobs", "access", "transactions", "orphanChunks",
             // These exchange messages periodically, and a lost one is repeated or times out.
             "tracker", "holders", "tombstoneGC", "clockSync", "register",
         ],
         "sessionClosed": [
             // These finish their requests without the client; the runtime discards the replies.
             "writes", "reads", "flushes", "statusQueries", "jobs", "keyring", "rebalancer",
+            "atomicCommands",
             // These serve only nodes.
             "holders", "journalService", "handoff", "antiEntropy", "recovery", "tombstoneGC",
-            "clockSync", "formation", "register",
+            "clockSync", "formation", "register", "promiseResolver", "orphanChunks",
         ],
     ]
 

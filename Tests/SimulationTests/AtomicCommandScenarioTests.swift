@@ -46,7 +46,8 @@ struct AtomicCommandScenarioTests {
             scenario.call(Self.exchange(number), at: Int(number) % 4)
             scenario.call(.set(value: [100 + number], expiry: nil), at: Int(number + 1) % 4)
             if number % 5 == 0 { scenario.call(.delete, at: Int(number + 2) % 4) }
-            scenario.advance(1)
+            // The check is exponential in the number of concurrent calls.
+            scenario.advance(number % 5 == 4 ? 100 : 1)
         }
         scenario.advance(1_000)
         Self.check(scenario, succeeded: 44)
@@ -77,7 +78,7 @@ struct AtomicCommandScenarioTests {
     private static func proposer(_ scenario: KeyScenario) throws -> Int {
         try #require(
             scenario.node(scenario.nonOwner) { node in
-                node.atomicCommands.proposer(of: Partition(of: "k"), node.context, node.replica)
+                node.context.proposer(of: Partition(of: "k"), node.replica)
             }.flatMap { id in scenario.simulator.machines.firstIndex { $0.id == id } })
     }
 

@@ -106,8 +106,9 @@ private final class JobScenario {
     /// document is rewritten. Returns the index of its machine.
     func crashWorkerDuringPaxos() throws -> Int {
         func isPreparing(_ machine: SimulatedMachine) -> Bool {
-            guard let process = machine.process else { return false }
-            return process.node.atomicCommands.queues.all.contains { queue in
+            guard let proposer = machine.process?.node.atomicCommands.proposer, proposer.count > 0
+            else { return false }
+            return proposer.queues.all.contains { queue in
                 guard let round = queue.round, round.ballot != nil, round.localCopy != nil,
                     case .client = round.batch[0].requester
                 else { return false }

@@ -88,8 +88,9 @@ struct ReplicationScenarioTests {
             .init(.set(value: [1], expiry: nil), "k", .quorum), of: 0,
             at: simulator.machines[coordinator])
         advance(10_000)
+        // At QUORUM, this write would be a round, and its proposer would keep the hint.
         simulator.call(
-            .init(.set(value: [2], expiry: nil), "k", .quorum), of: 0,
+            .init(.set(value: [2], expiry: nil), "k", .one), of: 0,
             at: simulator.machines[coordinator])
         advance(110_000)
         #expect(simulator.checker.succeeded == 2)

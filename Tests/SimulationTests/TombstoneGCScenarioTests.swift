@@ -98,7 +98,8 @@ struct TombstoneGCScenarioTests {
         }.prefix(20)
         scenario.cut(off: missed)
         for key in keys {
-            scenario.call(.set(value: key.bytes, expiry: nil), key, at: writer)
+            // At QUORUM, the write could be a round, and its proposer would keep the hint.
+            scenario.call(.set(value: key.bytes, expiry: nil), key, .one, at: writer)
             scenario.advance(100)
         }
         scenario.advance(5_000)

@@ -16,7 +16,7 @@ struct LazyWriteCoordinator {
         init(_ step: WriteCoordinator.Step) {
             switch step {
             case .finish(.written(_, let acks)): self = .written(acks: acks)
-            case .retry: self = .mayUseNewVersion
+            case .finish(.conflict(_, isDefinite: true)): self = .mayUseNewVersion
             case .wait, .finish, .storeLocally: self = .wait
             }
         }
@@ -41,7 +41,7 @@ struct LazyWriteCoordinator {
         if let existing = general.first { return existing }
         var coordinator = WriteCoordinator(owners: owners, level: level, version: version)
         for index in owners.indices where accepting >> index & 1 == 1 {
-            _ = coordinator.receive(.accepted, from: owners[index], attempt: version)
+            _ = coordinator.receive(.accepted, from: owners[index])
         }
         return coordinator
     }
@@ -57,6 +57,6 @@ struct LazyWriteCoordinator {
     @inline(never)
     private mutating func decide(_ reply: WriteCoordinator.Reply, at index: Int) -> Step {
         if general.isEmpty { general = [coordinator] }
-        return Step(general[0].receive(reply, from: owners[index], attempt: version))
+        return Step(general[0].receive(reply, from: owners[index]))
     }
 }

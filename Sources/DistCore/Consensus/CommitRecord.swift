@@ -1,5 +1,5 @@
 /// The complete write set of a transaction, stored under its own key before any of the
-/// transaction's keys is written (design decision 0037). Storing it is the commit point: any node
+/// transaction's keys is written. Storing it is the commit point: any node
 /// that finds the record applies its writes.
 package struct CommitRecord: Hashable, Sendable {
     /// Identifies one attempt of a transaction, and determines the key of its commit record.
@@ -27,10 +27,7 @@ package struct CommitRecord: Hashable, Sendable {
     /// The maximum size in bytes, chosen to fit into one frame between nodes.
     package static let maxSize = 16 << 20
 
-    /// The time after which an undeleted commit record expires, long after every owner has learned
-    /// the outcome.
-    package static let ttl = Duration.seconds(24 * 3600)
-
+    /// The transaction. A part of a large commit record is stored under another key than `id.key`.
     package let id: ID
     /// The records to write, with their final versions.
     package let records: [Record]
@@ -74,6 +71,12 @@ extension CommitRecord.ID {
     /// The partition (high 32 bits) and index (low 32 bits), as stored in frames and commit
     /// records.
     package var packed: UInt64 { UInt64(partition.number) << 32 | UInt64(index) }
+
+    /// Reads the ID of an encoded commit record, without decoding its records.
+    package init?(ofEncoded bytes: [UInt8]) {
+        guard let header = CommitRecord(decoding: Array(bytes.prefix(24))) else { return nil }
+        self = header.id
+    }
 
     /// Unpacks an ID. Returns nil if the partition number is out of range.
     package init?(packed: UInt64, ballot: Version) {

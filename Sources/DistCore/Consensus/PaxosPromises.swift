@@ -6,7 +6,7 @@
 /// A promise never expires while its proposer may still write. If the proposer appears to have
 /// failed (see `overdue`), an owner rewrites the key with its current value, which ends the promise
 /// like any other write. A promise held by a multi-key transaction is an intent: the transaction
-/// may have committed, so its commit record is consulted first (design decision 0037).
+/// may have committed, so its commit record is consulted first.
 package struct PaxosPromises: Sendable {
     /// The promise on one key.
     private struct Promise {
@@ -14,10 +14,9 @@ package struct PaxosPromises: Sendable {
         let hash: KeyHash
         var ballot: Version
         let grantedAt: Instant
-        /// When the promise was granted, or last reported by `overdue` as held for too long.
-        var lastReported: Instant
-        /// Since when the key has been promised to any ballot without being written or reported.
-        var stalledSince: Instant
+        /// Since when the key has been promised without being written or reported by `overdue`. A
+        /// takeover keeps this time, so that later proposers cannot hide an abandoned ballot.
+        var openSince: Instant
         /// The multi-key transaction that holds this promise, if any. No higher ballot can preempt
         /// the promise while the transaction's outcome is unknown.
         var transaction: CommitRecord.ID?
@@ -25,6 +24,7 @@ package struct PaxosPromises: Sendable {
         /// current one does not, so the values that they read must be protected too.
         var preempted: [Version] = []
         var isOpen = true
+        var reports = 0
         var checkpointBytes = 0
 
         /// The value of `preempted` after a higher ballot takes over: at most 16 ballots, rarely
@@ -43,25 +43,31 @@ package struct PaxosPromises: Sendable {
     /// The promises, by their slot in `index`. An optional would be copied to read one field, so a
     /// slot that is not in use holds a promise that is not open.
     private var slots: [Promise] = []
-    /// The highest ballot ever promised, per hash bucket of keys.
-    private var highestBallots: [HybridTimestamp] = []
-    /// The keys whose promise has ended, for prepares that wait. The caller removes the entries.
-    package var freed: [KeyHash] = []
-    /// The keys for which recovery has stored a record below the promise (design decision 0144).
+    private var skipped = SkippedVersions()
+    /// The keys whose promise has ended, for the reads and prepares that wait.
+    private var freed: [KeyHash] = []
+    /// When a proposer first released each key in order to try again.
+    private var retries: [KeyHash: Instant] = [:]
+    /// The keys whose record must be rewritten before it is read: recovery has stored it below the
+    /// promise, or the promise was the intent of a transaction that may still write.
     private var provisional: Set<KeyHash> = []
-    /// No version at or above this one has ever been provisional.
+    /// Recovery has never stored a version at or above this one below a promise.
     package private(set) var provisionalLimit = Version.zero
     private var nextScan = Instant.start
-    /// An upper bound on the bytes that `all` takes in a checkpoint.
+    /// An upper bound on the bytes that `all` and the marks of recovered intents take in a
+    /// checkpoint.
     package private(set) var checkpointBytes = 0
-
-    private static let bucketCount = 1 << 10
 
     package init() {}
 
     package var isEmpty: Bool { index.count == 0 }
 
     package var count: Int { index.count }
+    /// Whether no promise and no retry can affect a write.
+    package var isIdle: Bool { isEmpty && retries.isEmpty }
+
+    package var hasFreedKeys: Bool { !freed.isEmpty }
+    package mutating func takeFreedKey() -> KeyHash? { freed.popLast() }
 
     private var promises: some Sequence<Promise> { slots.lazy.filter(\.isOpen) }
 
@@ -88,10 +94,47 @@ package struct PaxosPromises: Sendable {
         index.slot(of: hash.bits).map { slots[$0].grantedAt <= time } ?? false
     }
 
+    /// Whether plain writes wait for a promise or a retry that began after `time` (rule C3).
+    ///
+    /// - Parameter isWeak: Whether the write needs no majority. An owner without the promise could
+    ///   acknowledge it, and the next round would then overwrite it unseen. It therefore waits only
+    ///   for a retry, which all owners know of.
+    package func holdsBackWrites(to hash: KeyHash, isWeak: Bool = false, after time: Instant)
+        -> Bool
+    {
+        let granted = isWeak ? nil : index.slot(of: hash.bits).map { slots[$0].grantedAt }
+        return granted.map { $0 > time } == true || retries[hash].map { $0 > time } == true
+    }
+
+    /// How often `overdue` has reported the key since it was last free.
+    package func reports(of hash: KeyHash) -> Int {
+        index.slot(of: hash.bits).map { slots[$0].reports } ?? 0
+    }
+
+    /// Notes that a proposer will prepare the key again. A further retry does not prolong this.
+    package mutating func beginRetry(on hash: KeyHash, now: Instant) {
+        if retries[hash] == nil, retries.count < Self.maxPromises { retries[hash] = now }
+    }
+
+    package mutating func endRetry(on hash: KeyHash) { if !retries.isEmpty { retries[hash] = nil } }
+
+    /// Whether a plain read of the key must wait, for a transaction or a rewrite.
+    package func isLocked(_ hash: KeyHash) -> Bool {
+        !isEmpty && (transaction(of: hash) != nil || provisional.contains(hash))
+    }
+
+    /// Whether an unfinished transaction is ordered before this version of the key.
+    package func hasIntent(below version: Version, of hash: KeyHash) -> Bool {
+        guard let slot = index.slot(of: hash.bits) else { return false }
+        return slots[slot].transaction != nil && slots[slot].ballot < version
+    }
+
     package var hasProvisionalKeys: Bool { !provisional.isEmpty }
 
+    /// Whether recovery may have stored a record below an open promise in the partition.
     package func hasProvisionalKeys(in partition: Partition) -> Bool {
-        hasProvisionalKeys && provisional.contains { $0.partition == partition }
+        hasProvisionalKeys && provisionalLimit > .zero
+            && hasPromise(in: partition, upTo: provisionalLimit.clock)
     }
 
     package var provisionalKeys: [Key] {
@@ -110,22 +153,22 @@ package struct PaxosPromises: Sendable {
         hasProvisionalKeys && provisional.contains(hash) && version < ballot(of: hash) ?? .zero
     }
 
-    /// Returns true if no ballot above `version` was ever promised for the key. Keys share buckets,
-    /// so a promise on another key can make the result false.
-    package func isKnownUnpromised(above version: Version, of hash: KeyHash) -> Bool {
-        highestBallots.isEmpty || highestBallots[Self.bucket(of: hash)] < version.clock
-    }
-
-    private static func bucket(of hash: KeyHash) -> Int {
-        Int(truncatingIfNeeded: hash.bits) & (bucketCount - 1)
-    }
-
-    private mutating func recordHighest(_ ballot: Version, of hash: KeyHash) {
-        if highestBallots.isEmpty {
-            highestBallots = Array(repeating: HybridTimestamp(rawValue: 0), count: Self.bucketCount)
+    /// Notes that the record of a promised key is about to be replaced.
+    package mutating func recordStore(
+        of version: Version, replacing stored: Version, _ hash: KeyHash
+    ) {
+        guard let slot = index.slot(of: hash.bits) else { return }
+        let end = min(version, slots[slot].ballot)
+        guard stored < end, slots[slot].preempted.first ?? slots[slot].ballot <= version else {
+            return
         }
-        let bucket = Self.bucket(of: hash)
-        highestBallots[bucket] = max(highestBallots[bucket], ballot.clock)
+        skipped.insert(stored..<end, of: hash)
+    }
+
+    /// For a version below the stored one: whether a round may have read an older record here, and
+    /// written above the version.
+    package func mayHaveSkipped(_ version: Version, of hash: KeyHash) -> Bool {
+        version < provisionalLimit || skipped.mayContain(version, of: hash)
     }
 
     /// Handles a Paxos prepare by promising `ballot` for the key. Returns false if a higher ballot
@@ -151,15 +194,19 @@ package struct PaxosPromises: Sendable {
         now: Instant
     ) {
         let held = index.slot(of: hash.bits)
+        if let held, slots[held].ballot == ballot { return }
+        if let held, slots[held].transaction != nil { provisional.insert(hash) }
         var promise = Promise(
-            key: key, hash: hash, ballot: ballot, grantedAt: now, lastReported: now,
-            stalledSince: held.map { slots[$0].stalledSince } ?? now, transaction: transaction,
+            key: key, hash: hash, ballot: ballot, grantedAt: now,
+            openSince: held.map { slots[$0].openSince } ?? now, transaction: transaction,
             preempted: held.map { slots[$0].preemptedAfterTakeover } ?? [])
-        promise.checkpointBytes = (key.bytes.count + 48) * (promise.preempted.count + 1)
+        promise.reports = held.map { slots[$0].reports } ?? 0
+        promise.checkpointBytes =
+            (key.bytes.count + 48) * (promise.preempted.count + 1)
+            + (transaction == nil && held == nil ? 0 : key.bytes.count + 5)
         checkpointBytes += promise.checkpointBytes - (held.map { slots[$0].checkpointBytes } ?? 0)
         let slot = held ?? index.insert(hash.bits)
         if slot == slots.count { slots.append(promise) } else { slots[slot] = promise }
-        recordHighest(ballot, of: hash)
     }
 
     /// Detaches a transaction that can no longer commit from its promises. Higher ballots can then
@@ -168,7 +215,8 @@ package struct PaxosPromises: Sendable {
         for slot in slots.indices where slots[slot].isOpen && slots[slot].transaction == transaction
         {
             slots[slot].transaction = nil
-            slots[slot].lastReported = .start
+            slots[slot].openSince = .start
+            provisional.insert(slots[slot].hash)
         }
     }
 
@@ -213,7 +261,9 @@ package struct PaxosPromises: Sendable {
             remove(hash)
         } else {
             slots[slot].preempted.removeAll { $0 <= ballot }
-            slots[slot].stalledSince = slots[slot].grantedAt
+            if slots[slot].preempted.isEmpty {
+                slots[slot].openSince = max(slots[slot].openSince, slots[slot].grantedAt)
+            }
         }
     }
 
@@ -223,20 +273,20 @@ package struct PaxosPromises: Sendable {
     }
 
     /// Releases the promise of a proposer that will never write. The promise returns to the ballot
-    /// that it last preempted, if any.
-    package mutating func release(_ ballot: Version, of hash: KeyHash) {
-        guard let slot = index.slot(of: hash.bits) else { return }
-        let promise = slots[slot]
-        if promise.ballot != ballot {
-            if !promise.preempted.isEmpty { slots[slot].preempted.removeAll { $0 == ballot } }
-        } else if let earlier = promise.preempted.last {
-            slots[slot].ballot = earlier
-            slots[slot].preempted.removeLast()
-            slots[slot].transaction = nil
+    /// that it last preempted, if any. Returns false if the ballot had no promise.
+    @discardableResult
+    package mutating func release(_ ballot: Version, of hash: KeyHash) -> Bool {
+        guard let slot = index.slot(of: hash.bits) else { return false }
+        if slots[slot].ballot != ballot {
+            guard let position = slots[slot].preempted.firstIndex(of: ballot) else { return false }
+            slots[slot].preempted.remove(at: position)
+        } else if let earlier = slots[slot].preempted.popLast() {
+            (slots[slot].ballot, slots[slot].transaction) = (earlier, nil)
             freed.append(hash)
         } else {
             remove(hash)
         }
+        return true
     }
 
     /// Ends all promises up to the limit of a FLUSHALL. The flush rejects those writes anyway.
@@ -255,38 +305,33 @@ package struct PaxosPromises: Sendable {
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
 
-    /// Returns the keys (ascending) and the transactions whose promises were granted or last
-    /// reported at or before `time`. Reporting a promise resets its age. So does preempting it, and
-    /// proposers that never write could hide an abandoned promise forever. A key is therefore also
-    /// reported once it has been stalled for five times that age.
+    /// Returns the keys (ascending) and the transactions whose promises have been open, and not
+    /// reported, since `time`. Retries that are as old are forgotten.
     ///
     /// One call reports a bounded number of keys, the oldest first. A large table is not scanned
     /// on every call, because the scans would slow down the transaction that has filled it.
     package mutating func overdue(
         since time: Instant, now: Instant
     ) -> (keys: [Key], transactions: [CommitRecord.ID]) {
+        if !retries.isEmpty { retries = retries.filter { $0.value > time } }
         guard count < Self.promisesPerScanPause || nextScan <= now else { return ([], []) }
         nextScan = now + .milliseconds(100) * (count / Self.promisesPerScanPause)
         var abandoned: [(since: Instant, hash: KeyHash, slot: Int)] = []
         var transactions: Set<CommitRecord.ID> = []
-        let stallLimit = now - (now - time) * 5
-        for slot in slots.indices where slots[slot].isOpen {
-            let (since, isStalled) = (
-                slots[slot].lastReported, slots[slot].stalledSince < stallLimit
-            )
-            guard since <= time || isStalled else { continue }
+        for slot in slots.indices where slots[slot].isOpen && slots[slot].openSince <= time {
             let promise = slots[slot]
-            if let transaction = promise.transaction, since <= time {
+            if let transaction = promise.transaction, promise.grantedAt <= time {
                 transactions.insert(transaction)
-                (slots[slot].lastReported, slots[slot].stalledSince) = (now, now)
+                slots[slot].openSince = now
             } else if promise.transaction == nil || !promise.preempted.isEmpty {
-                abandoned.append((since, promise.hash, slot))
+                abandoned.append((promise.openSince, promise.hash, slot))
             }
         }
         abandoned.sort { ($0.since, $0.hash) < ($1.since, $1.hash) }
         var keys: [Key] = []
         for (_, _, slot) in abandoned.prefix(Self.maxOverdueKeys) {
-            (slots[slot].lastReported, slots[slot].stalledSince) = (now, now)
+            slots[slot].openSince = now
+            slots[slot].reports += 1
             keys.append(slots[slot].key)
         }
         return (keys.sorted(), transactions.sorted { $0.ballot < $1.ballot })

@@ -56,22 +56,6 @@ extension Record {
         UInt64(bitPattern: max(1, expiry.milliseconds))
     }
 
-    /// Replaces the version of an encoded record in place, for a retried write (rule W2). A non-nil
-    /// `expiry` replaces the expiry time, which the record must already have.
-    package static func setVersion(
-        _ record: inout [UInt8], _ version: Version, expiry: WallTime? = nil
-    ) {
-        write(version.clock.rawValue, at: RecordLayout.clock, of: &record)
-        write(version.origin, at: RecordLayout.origin, of: &record)
-        guard let expiry else { return }
-        let flags = UInt16(record[RecordLayout.flags]) | UInt16(record[RecordLayout.flags + 1]) << 8
-        precondition(flags & RecordLayout.expires != 0, "the encoded record has no expiry field")
-        let keyLength =
-            Int(record[RecordLayout.keyLength]) | Int(record[RecordLayout.keyLength + 1]) << 8
-        let expiryOffset = RecordLayout.headerSize + keyLength
-        write(encodedExpiry(expiry), at: expiryOffset, of: &record)
-    }
-
     private static func write(_ word: UInt64, at offset: Int, of record: inout [UInt8]) {
         for index in 0..<8 {
             record[offset + index] = UInt8(truncatingIfNeeded: word >> (index * 8))

@@ -95,7 +95,7 @@ public struct GrepvineContentType: RawRepresentable, Hashable, Sendable {
     /// Whether keys of this type are internal and omitted from key listings.
     package var isHidden: Bool { isPinned || isChunk }
 
-    /// Whether a record of this type is exempt from eviction until it expires.
+    /// Whether a record of this type is exempt from eviction.
     package var isPinned: Bool { self == .commit || self == .system }
 }
 

@@ -37,7 +37,7 @@ extension Topology {
     /// The number of owners that a majority leaves out.
     static func minority(of owners: Int) -> Int { (owners - 1) / 2 }
 
-    func establishedCount(of partition: Partition) -> Int {
+    package func establishedCount(of partition: Partition) -> Int {
         owners.range(of: partition).count - (move(of: partition)?.destination == nil ? 0 : 1)
     }
 }

@@ -23,8 +23,8 @@ package struct ReplicaReadReply: Hashable, Sendable {
     /// The replica restarted without some writes that it had acknowledged and is not in sync yet
     /// (rule R5).
     package var isRecovering: Bool
-    /// `isRecovering` is set only because the record is below an open promise. The reply counts for
-    /// a Paxos round that rewrites the key (design decision 0144).
+    /// `isRecovering` is set only because the key is locked: a transaction or a round may replace
+    /// the record unseen. The reply counts for a round that rewrites the key (rules C2, C3).
     package var isProvisional = false
     /// For an absent key, the partition's stable point. All owners agreed on the data up to this
     /// timestamp, so any version at or below it was deleted and its tombstone purged (rule T4).
@@ -75,5 +75,12 @@ package struct ReplicaReadReply: Hashable, Sendable {
     /// The record that read repair sends to stale replicas; nil if the value was not fetched.
     package func record(of key: Key) -> Record? {
         record ?? (state == .tombstone ? .tombstone(key, version) : nil)
+    }
+}
+
+extension ReplicaReadReply {
+    /// Keeps the reply of an in-sync replica from counting, because its key is locked.
+    package mutating func markProvisional() {
+        if !isRecovering { (isRecovering, isProvisional) = (true, true) }
     }
 }

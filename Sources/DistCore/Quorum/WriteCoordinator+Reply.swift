@@ -8,6 +8,9 @@ extension WriteCoordinator {
         /// acknowledged version. This counts at level ONE only: a quorum orders writes and needs
         /// in-sync replicas (rule W2).
         case acceptedWhileRecovering
+        /// The replica stored the version above a transaction's intent. This counts towards QUORUM
+        /// and ALL only once the transaction has ended, so the write must be sent again (rule C3).
+        case acceptedWhileLocked
         /// The replica holds a higher version and never held this one.
         case superseded(Version)
         /// The replica holds a higher version and no longer knows whether it held this one earlier.
@@ -18,12 +21,10 @@ extension WriteCoordinator {
         case belowHorizon(HybridTimestamp, wasNeverHeld: Bool)
         case notOwner(epoch: UInt64)
         case overloaded
-        /// The replica has promised the key to a higher Paxos ballot (rule C2). Retry soon: the
-        /// replica can give a conclusive reply once that atomic command has finished.
+        /// The replica has promised the key to a Paxos round, and stored nothing (rules C2, C3).
+        /// It can give a conclusive reply once that round has finished.
         case promised
-        /// The replica rejected the write and stored nothing. The code `conflict` means that an
-        /// atomic command that produced the record is being retried, and that the replica never
-        /// held the version (rule C6).
+        /// The replica rejected the write and stored nothing.
         case refused(Failure.Code)
         /// The request definitely did not reach the replica.
         case unreachable
@@ -34,23 +35,17 @@ extension WriteCoordinator {
 
 extension WriteCoordinator.Reply {
     /// Whether the replica holds or has held the version.
-    var isAck: Bool { self == .accepted || self == .acceptedWhileRecovering }
+    var isAck: Bool {
+        self == .accepted || self == .acceptedWhileRecovering || self == .acceptedWhileLocked
+    }
+
+    /// Whether the write must be sent again when a promise has ended.
+    package var awaitsPromise: Bool { self == .promised || self == .acceptedWhileLocked }
 
     /// Whether the replica holds a higher version.
     var hasHigherVersion: Bool {
         switch self {
         case .superseded, .supersededMayHaveHeld: true
-        default: false
-        }
-    }
-
-    /// Whether the replica holds a newer blind write (such as SET), so that this write can count as
-    /// applied and overwritten. An atomic command's result does not qualify, because the command
-    /// read a version other than this write's.
-    var hasNewerPlainWrite: Bool {
-        switch self {
-        case .superseded(let version), .supersededMayHaveHeld(let version):
-            !version.isReadModifyWrite
         default: false
         }
     }
@@ -61,16 +56,6 @@ extension WriteCoordinator.Reply {
         case .superseded: true
         case .belowHorizon(_, let wasNeverHeld): wasNeverHeld
         default: false
-        }
-    }
-
-    /// Whether the replica holds the result of an atomic command that may or may not have read this
-    /// version.
-    var isUncertain: Bool {
-        if case .supersededMayHaveHeld(let version) = self {
-            version.isReadModifyWrite
-        } else {
-            false
         }
     }
 
@@ -89,7 +74,8 @@ extension WriteCoordinator.Reply {
     var isFailure: Bool {
         switch self {
         case .overloaded, .promised, .refused, .unreachable, .lost, .notOwner: true
-        case .accepted, .acceptedWhileRecovering, .superseded, .supersededMayHaveHeld,
+        case .accepted, .acceptedWhileRecovering, .acceptedWhileLocked, .superseded,
+            .supersededMayHaveHeld,
             .belowHorizon:
             false
         }

@@ -1,20 +1,14 @@
 extension WriteCoordinator {
-    /// The stage of the write: collecting replies, waiting for a new version, or finished.
-    enum Phase {
-        case open, awaitingNewVersion, finished
-    }
 
-    /// How the write's version was chosen, which determines how to interpret higher versions on
-    /// replicas.
-    package enum VersionSource: Hashable, Sendable {
-        /// Taken from the local clock alone, so an earlier write may have a higher version.
-        case localClock
-        /// Chosen above every version that a majority of the owners held when the write began. Any
-        /// higher version is concurrent or later, so the write counts as applied and overwritten.
-        case aboveQuorum
-        /// The version of an earlier write that is being sent again. It is never replaced by a new
-        /// one.
-        case existing
+    /// What is known about a write when it starts, which determines what a rejection means.
+    package enum Kind: Hashable, Sendable {
+        /// No one else has sent this version.
+        case new
+        /// Replicas may hold the version already, as for a client's retry or a read repair.
+        case resent
+        /// A write of a committed transaction. Its intents have fixed its place in the order, so a
+        /// replica that has moved past the version does not need it.
+        case committed
     }
 
     /// The action that the caller must take next.
@@ -22,9 +16,6 @@ extension WriteCoordinator {
         case wait
         /// Write to this node's own replica, which was left until last, and report its reply.
         case storeLocally
-        /// Assign a version above this one, call `startAttempt`, and send the write to every owner
-        /// again (rule W2).
-        case retry(above: Version)
         case finish(Outcome)
     }
 
@@ -33,9 +24,8 @@ extension WriteCoordinator {
         /// The consistency level was reached. `acks` replicas hold the version or one that
         /// overwrote it.
         case written(Version, acks: Int)
-        /// The write was a resend under its original version, and a replica holds this newer one.
-        /// If `isDefinite`, no quorum ever held or will hold the original version, so the caller
-        /// can safely write again under a new one.
+        /// A replica holds this newer version. If `isDefinite`, the write has lost: no quorum ever
+        /// held or will hold its version, so the caller can write again under a new one (rule W2).
         case conflict(Version, isDefinite: Bool)
         case failed(QuorumFailure)
     }

@@ -5,9 +5,6 @@ struct WriteQuorum: Sendable {
     let rule: QuorumRule
     /// The fewest holders with which a read in an earlier epoch may have returned the version.
     private var earlierSize = Int.max
-    /// Whether a quorum read in this epoch has returned a newer version, so that no later read can
-    /// return this one.
-    var isOverwritten = false
 
     init(ownerCount: Int, rule: QuorumRule) { (self.ownerCount, self.rule) = (ownerCount, rule) }
 
@@ -27,8 +24,7 @@ struct WriteQuorum: Sendable {
 
     /// Whether no read has returned or will return a version that this many owners never held.
     func isNeverRead(rejections: Int) -> Bool {
-        wasNeverRead(rejections: rejections)
-            && (isOverwritten || ownerCount - rejections < adjacentSize)
+        wasNeverRead(rejections: rejections) && ownerCount - rejections < adjacentSize
     }
 
     /// Records that the version may have been sent in the epoch before this one.

@@ -16,11 +16,21 @@ package struct AtomicCommand: Hashable, Sendable {
 
     package init(_ arguments: String...) { self.init(arguments.map { Array($0.utf8) }) }
 
-    /// A command that rewrites the key unchanged and replies with its value. It releases the Paxos
-    /// promises held for an abandoned command.
+    /// A command that rewrites the key unchanged and replies with its value. No write with an
+    /// earlier version can take effect afterwards, so the key's earlier promises end.
     package static let noOp = AtomicCommand([])
 
-    package var isNoOp: Bool { arguments.isEmpty }
+    /// A `noOp` that replies with null, and writes only if the key's version is below a limit.
+    package static func fence(below limit: Version? = nil) -> AtomicCommand {
+        AtomicCommand("", limit?.description ?? "")
+    }
+
+    package var isNoOp: Bool { name.isEmpty }
+
+    /// The limit of a `fence`, if it has one.
+    package var fenceLimit: Version? {
+        isNoOp ? arguments.last.flatMap { Version(String(decoding: $0, as: UTF8.self)) } : nil
+    }
 
     /// Whether the command can be part of a batch (`init(batching:if:)`).
     package var isBatchable: Bool {

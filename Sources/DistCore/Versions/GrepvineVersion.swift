@@ -24,8 +24,8 @@ public struct GrepvineVersion: Hashable, Sendable {
 
     package var isUpperBound: Bool { origin == .max }
 
-    /// Returns a version just above this one and below any later timestamp. It is used for changes,
-    /// such as a new expiry, that must not win over a newer value.
+    /// Returns a version just above this one and below any later timestamp. It is used to replace a
+    /// record without winning over a newer value.
     ///
     /// - Parameter salt: must differ between concurrent changes of the same record.
     package func successor(salt: UInt64) -> Version {
@@ -43,9 +43,7 @@ public struct GrepvineVersion: Hashable, Sendable {
         origin < .max - 2 ? Version(clock: clock, origin: origin + 2) : nil
     }
 
-    /// Whether this version was written by an atomic command or an expiry change, which builds on
-    /// the previous record. A late write with a lower version cannot count as applied and
-    /// overwritten by it, because the command did not read that write (rule C2).
+    /// Whether this version is a Paxos ballot, rather than that of a plain write.
     package var isReadModifyWrite: Bool { origin & 1 == 1 }
 }
 

@@ -33,12 +33,6 @@ package struct VersionClock: Sendable {
         Version(clock: next(at: wall).clock, origin: origin | 1)
     }
 
-    /// Returns a version above `floor`, for retrying a superseded write (rule W2). Returns nil if
-    /// `floor` is too far in the future (rule V3).
-    package mutating func next(above floor: Version, at wall: WallTime) -> Version? {
-        observe(floor.clock, at: wall) ? next(at: wall) : nil
-    }
-
     /// Advances to a peer's timestamp without the tolerance check, at startup. Existing timestamps
     /// can be far ahead of the current time if all clocks once ran fast.
     package mutating func advance(_ clock: HybridTimestamp) {

@@ -93,6 +93,16 @@ extension PrometheusRenderer {
                 + "ran again, after losing the node it had forwarded the command to.",
             metrics.outcomesRecovered)
         report.counter(
+            "atomic_commands_late_total",
+            "Atomic commands (such as INCR) that this node forwarded again, because the start on "
+                + "the executing node came too late.",
+            metrics.lateCommands)
+        report.counter(
+            "write_fences_total",
+            "Times a write on this node asked for a rewrite of its key, because atomic commands "
+                + "or transactions kept it waiting.",
+            metrics.fences)
+        report.counter(
             "atomic_commands_abandoned_total",
             "Attempts by this node to release a key still reserved for an atomic command (such as "
                 + "INCR) whose coordinator is dead or slow.",

@@ -162,8 +162,6 @@ struct IncomingMessage {
         case .memberReport: try deliverMemberReport(to: &node)
         case .clock:
             _ = try decode(ClockMessage.self)
-            // Every new connection carries this request, and it is never retransmitted.
-            node.replica.replyCache.lostRevocations?.observe(request, of: sender)
             node.reporter.sendReport(to: sender, &node.context, node.replica)
             node.clockSync.onClock(request, to: sender, &node.context)
         case .clockReply:
@@ -180,11 +178,7 @@ struct IncomingMessage {
             node.reads.fail(
                 .refused(.conflict), of: request, from: sender, &node.context, &node.replica)
         case .promiseRelease:
-            let message = try decode(PromiseReleaseMessage.self)
-            node.replica.releasePromise(message.ballot, on: message.key, Partition(of: message.key))
-        case .forward:
-            node.atomicCommands.handleForward(
-                try decode(ForwardCommandMessage.self), envelope, &node.context, &node.replica)
+            node.replica.release(try decode(PromiseReleaseMessage.self), node.context)
         case .forwardReply:
             node.atomicCommands.handleForwardReply(
                 try decode(ForwardCommandReplyMessage.self).response, of: request, from: sender,
@@ -242,15 +236,14 @@ struct IncomingMessage {
             let reply = SpaceReplyMessage(free: node.replica.freeSpace(node.context))
             _ = node.context.send(reply, request, to: sender)
         case .spaceReply:
-            node.atomicCommands.handleFreeSpace(
+            node.transactions.handleFreeSpace(
                 try decode(SpaceReplyMessage.self).free, of: sender, for: request, &node.context,
                 &node.replica)
         case .transactionProgress:
             let message = try decode(TransactionProgressMessage.self)
-            let deadline = node.context.now.instant + node.context.timeouts.operation
-            node.atomicCommands.activeTransactions[message.transaction] = (sender, deadline)
+            node.promiseResolver.recordProgress(of: message.transaction, by: sender, &node.context)
         case .chunksPinned:
-            node.atomicCommands.pinnedChunks.pin(
+            node.replica.pinnedChunks.pin(
                 allChunksOf: try decode(ChunksPinnedMessage.self).collection,
                 now: node.context.now.instant)
         case .rebalanceReport:
@@ -304,7 +297,8 @@ struct IncomingMessage {
                 node.replica.handleAcceptBatch(body, from: sender, epoch: epoch, &node.context))
         case .forwardBatch:
             try require(
-                node.atomicCommands.handleForwardBatch(body, envelope, &node.context, &node.replica)
+                node.atomicCommands.proposer.handleForwardBatch(
+                    body, from: sender, &node.context, &node.replica)
             )
         case .forwardBatchReply:
             try require(

@@ -5,19 +5,18 @@ import GrepvineReplication
 extension Node {
     /// Starts the next Paxos round of every key that is ready for one.
     mutating func startRounds() {
-        let ready = atomicCommands.queues.takeReady()
-        for position in ready.indices {
-            let queue = atomicCommands.queues.queue(position, of: ready, replica.store)
+        while let queue = atomicCommands.proposer.takeReady(replica.store) {
             let outer = context.enter(queue.span?.isOpen == true ? queue.span : nil)
             defer { context.enter(outer) }
             startRound(of: queue)
             dispatchEvents()
         }
-        atomicCommands.queues.recycle(ready)
     }
 
     mutating func startRound(of queue: CommandQueue) {
-        guard let read = atomicCommands.startRound(of: queue, &context, &replica) else { return }
+        guard let read = atomicCommands.proposer.startRound(of: queue, &context, &replica) else {
+            return
+        }
         reads.read(read, &context, &replica)
     }
 
@@ -31,21 +30,12 @@ extension Node {
         }
     }
 
-    /// Handles the forwarded commands whose replies are overdue.
-    mutating func checkForwardedCommands() {
-        for id in atomicCommands.forwarded.takeDue(at: context.now.instant) {
-            atomicCommands.handleForwardTimer(id, &context, &replica)
-            dispatchEvents()
-        }
-    }
-
     /// Starts the transactions that no longer wait for others on this node.
     mutating func startQueuedTransactions() {
-        while let id = atomicCommands.transactionQueue.takeReady() {
-            let request = atomicCommands.transactions[id]?.request
+        while let (id, request) = transactions.takeReady() {
             let outer = context.enter(request.flatMap { context.spans.span(of: $0) })
             defer { context.enter(outer) }
-            atomicCommands.startQueued(id, &context, &replica)
+            transactions.startQueued(id, &context, &replica)
             dispatchEvents()
         }
     }

@@ -89,7 +89,7 @@ extension Node {
         let estimate = estimateReply(to: waiter.continuation)
         context.budget.hold(estimate.bytes, for: waiter.holder)
         if case .transaction(let transaction, _) = waiter.continuation {
-            return atomicCommands.run(transaction, id, &context, &replica)
+            return transactions.run(transaction, id, &context, &replica)
         }
         guard case .request(let request, _, let written, var end) = waiter.continuation else {
             return

@@ -41,19 +41,19 @@ extension Node {
         guard requireTopology(request) else { return }
         context.metrics.requests += 1
         guard admit(.transaction(transaction, request), request) else { return }
-        atomicCommands.run(transaction, request, &context, &replica)
+        transactions.run(transaction, request, &context, &replica)
         dispatchEvents()
         startQueuedTransactions()
         resumeDeferredReads()
     }
 
     /// Number of clients that are waiting in a blocking command such as BLPOP.
-    package var blockedClients: Int { atomicCommands.transactions.values.count(where: \.isBlocked) }
+    package var blockedClients: Int { transactions.blockedCount }
 
     /// Unblocks a client as CLIENT UNBLOCK does, with a timeout reply or an error. Returns false if
     /// the client is not blocked.
     package mutating func unblock(_ session: UInt64, withError: Bool) -> Bool {
-        atomicCommands.unblock(session, withError: withError, &context, &replica)
+        transactions.unblock(session, withError: withError, &context, &replica)
     }
 
     /// Whether a FLUSHALL that starts now deletes only keys of database 0. Only a single node can

@@ -20,7 +20,7 @@ extension Node {
         work.hints = handoff.count
         work.reads = reads.count
         work.atomicCommands =
-            atomicCommands.count + atomicCommands.forwarded.count + replica.promises.count
+            atomicCommands.count + replica.promises.count
         work.pulls = recovery.pendingCount + replica.moves.dropCount
         work.exchanges = antiEntropy.inProgressCount
         work.dirtyPartitions = antiEntropy.dirtyCount

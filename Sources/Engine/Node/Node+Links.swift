@@ -57,6 +57,7 @@ extension Node {
         reads.fallBackAll(&context, &replica)
         reads.linkDown(peer, &context, &replica)
         writes.linkDown(peer, &context, &replica)
+        promiseResolver.linkDown(peer)
         atomicCommands.linkDown(peer, &context, &replica)
         flushes.linkDown(peer, &context, &replica)
         greps.linkDown(peer, &context, replica)

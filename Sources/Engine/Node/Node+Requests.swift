@@ -1,3 +1,4 @@
+import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineQueries
@@ -90,31 +91,22 @@ extension Node {
             {
                 return
             }
-            let mutation = Mutation(
-                key: key, contentType: contentType, value: value,
-                versionChoice: retrying.map(Mutation.VersionChoice.reusing) ?? .now)
-            set(mutation, expiration, level: level, id, deadline: end)
+            write(.set(value, contentType), expiration, to: key, level, retrying, id, until: end)
         case .delete(let key, let level, let retrying):
             guard validate(key, id), context.requireClusterTime(id),
                 context.validate(retrying, keepingExpiry: false, id)
             else { return }
-            let level = level ?? context.configuration.writeConsistency
-            let purpose = PendingRead.Purpose.delete(id, level, retrying: retrying)
-            reads.read(
-                beforeWriting: key, level: level, atLeast: written, for: purpose, until: end,
-                &context, &replica)
+            write(.delete, .never, to: key, level, retrying, id, after: written, until: end)
         case .expire(let key, let expiration, let level):
             guard validate(key, id), context.requireClusterTime(id) else { return }
-            let level = level ?? context.configuration.writeConsistency
-            reads.read(
-                key, level: level, atLeast: written,
-                purpose: .expire(ExpiryChange(request: id, expiration: expiration, level: level)),
-                deadline: end, &context, &replica)
+            write(.expire, expiration, to: key, level, nil, id, until: end)
+        case .atomic(_, let command) where command.mutation != nil:
+            let cause = "'\(command.name)' is not a single-key command"
+            context.reply(
+                .failure(Failure(.badRequest, cause: cause, outcome: .notApplied)), to: id)
         case .atomic(let key, let command):
             guard validate(key, id) else { return }
-            if let reply = AtomicCommandCoordinator.localReply(
-                to: command, on: key, &context, &replica)
-            {
+            if let reply = replica.localReply(to: command, on: key, &context) {
                 return context.reply(.atomic(reply, .zero), to: id)
             }
             guard context.requireClusterTime(id) else { return }
@@ -126,13 +118,13 @@ extension Node {
             let more =
                 mayBatch
                 ? replySizes.takeCommands(toBatchWith: command, key, id, &context, &replica) : []
-            guard !more.isEmpty else {
-                return atomicCommands.execute(
-                    command, on: key, .client(id), until: end, &context, &replica)
-            }
-            atomicCommands.execute(
-                AtomicCommand(batching: [command] + more.map(\.operation)), on: key,
-                .clients([id] + more.map(\.id)), until: end, &context, &replica)
+            let queued =
+                more.isEmpty
+                ? QueuedCommand(command, for: .client(id), until: end)
+                : QueuedCommand(
+                    AtomicCommand(batching: [command] + more.map(\.operation)),
+                    for: .clients([id] + more.map(\.id)), until: end)
+            atomicCommands.execute(queued, on: key, &context, &replica)
         default: break
         }
     }
@@ -189,29 +181,24 @@ extension Node {
         }
     }
 
-    private mutating func set(
-        _ mutation: Mutation, _ expiration: Expiration, level: Consistency?, _ id: RequestID,
-        deadline: Instant
+    /// Starts a mutation as a Paxos round or as a plain write (rule W7).
+    private mutating func write(
+        _ change: Mutation.Change, _ expiration: Expiration, to key: Key, _ level: Consistency?,
+        _ retrying: Version?, _ id: RequestID, after written: Version = .zero, until end: Instant
     ) {
         let level = level ?? context.configuration.writeConsistency
-        var mutation = mutation
-        switch expiration {
-        case .never, .keep: break
-        case .at(let time): mutation.expiry = time
-        case .after(let time): mutation.ttl = time
+        let mutation = Mutation(change, expiration, level: level)
+        let client = ClientWrite(id, key, level, retrying: retrying, until: end)
+        if retrying == nil, context.needsRound(mutation, on: key) {
+            atomicCommands.execute(
+                QueuedCommand(mutation, for: client), on: key, &context, &replica)
+        } else if change == .delete {
+            reads.read(
+                key, level: level, atLeast: written, purpose: .delete(client), deadline: end,
+                &context, &replica)
+        } else {
+            writes.write(mutation, for: client, &context, &replica)
         }
-        let isRetry = mutation.versionChoice != .now
-        if expiration == .keep || (!isRetry && context.needsReadBeforeWrite(mutation.key, level)) {
-            let purpose = PendingRead.Purpose.set(
-                id, mutation, level: level, keepsExpiry: expiration == .keep)
-            return reads.read(
-                beforeWriting: mutation.key, level: level, atLeast: nil, for: purpose,
-                until: deadline, &context, &replica)
-        }
-        writes.write(
-            mutation, level: level,
-            purpose: isRetry ? .retry(id, existed: true) : .client(id, existed: true),
-            deadline: deadline, &context, &replica)
     }
 
     /// Returns true if the node has joined a cluster; otherwise fails the request.

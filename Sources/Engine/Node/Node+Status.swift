@@ -38,7 +38,8 @@ extension Node {
 
     /// Whether any read, write or atomic command is still waiting for its outcome.
     package var hasRequestsInFlight: Bool {
-        reads.count > 0 || writes.hasWaitingClients || atomicCommands.hasRequestsInFlight
+        reads.count > 0 || writes.hasWaitingClients || atomicCommands.count > 0
+            || transactions.hasRequestsInFlight
     }
 
     /// The reason why the node is not ready to serve requests; nil if it is ready.
@@ -93,7 +94,8 @@ extension Node {
         let oldest = writes.fastPath.indices.filter { !writes.fastPath.isFinished(at: $0) }
             .map { writes.fastPath[$0].version.clock }.min()
         let timestamps = [
-            oldest, writes.generalPath.lowestTimestamp, atomicCommands.lowestBallot,
+            oldest, writes.generalPath.lowestTimestamp, atomicCommands.proposer.lowestBallot,
+            transactions.lowestBallot,
             replica.promises.lowestTransactionBallot,
         ]
         for timestamp in timestamps.compactMap({ $0 }) {

@@ -27,8 +27,13 @@ package struct Node: ~Copyable {
     var reads: ReadPath
     /// Serves Swift clients that contact the owners of a key directly.
     let directClientHandler = DirectClientHandler()
-    /// Runs atomic commands, scripts and transactions with Paxos (rules C1–C5).
+    /// Runs atomic commands with Paxos (rules C1–C6).
     var atomicCommands: AtomicCommandCoordinator
+    /// Runs MULTI blocks, scripts and commands on several keys.
+    var transactions = TransactionCoordinator()
+    /// Ends the promises and transactions of failed proposers (rule C4).
+    var promiseResolver = PromiseResolver()
+    var orphanChunks = OrphanChunkCollector()
     /// Coordinates batches of documents.
     var ingest = IngestQueue()
     /// Estimates the memory that replies will take.
@@ -125,8 +130,6 @@ package struct Node: ~Copyable {
             configuration: configuration, id: state.id, bootEpoch: state.bootEpoch, gossip: gossip,
             firstID: firstID, now: now)
         replica = LocalReplica(store: store, log: segmentLog, timeouts: timeouts)
-        replica.replyCache.lostRevocations = LostRevocations(start: now.instant)
-        replica.replyCache.lostRevocations?.observe(firstID, of: state.id)
         started = now.instant
         writes = WritePath(firstID: firstID)
         atomicCommands = AtomicCommandCoordinator(seed: firstID)
@@ -189,7 +192,7 @@ package struct Node: ~Copyable {
             context.replies.releaseChunkedReads(of: session)
             ingest.sessionClosed(session)
             keyspaceQueries.sessionClosed(session)
-            atomicCommands.sessionClosed(session, &context, &replica)
+            transactions.sessionClosed(session, &context, &replica)
             pubSub.sessionClosed(session)
             tracker.sessionClosed(session, &context)
             context.releaseMemory(of: session)
@@ -213,7 +216,7 @@ package struct Node: ~Copyable {
     /// Ends a batch of requests and starts the atomic commands that were held back.
     package mutating func endBatch() {
         let hasBatched =
-            isBatching || atomicCommands.queues.hasReady || context.replies.order.hasReady
+            isBatching || atomicCommands.proposer.hasReady || context.replies.order.hasReady
         isBatching = false
         if hasBatched || replica.store.hasChangedCollections { startReady() }
         publishChanges()
@@ -226,16 +229,17 @@ package struct Node: ~Copyable {
         defer { context.enter(outer) }
         // Finishing one request can unblock others, which may also finish immediately.
         repeat {
-            if !replica.promises.freed.isEmpty { resumeDeferredReads() }
-            if atomicCommands.transactionQueue.hasReady { startQueuedTransactions() }
-            while atomicCommands.queues.hasReady { startRounds() }
+            if replica.promises.hasFreedKeys { resumeDeferredReads() }
+            if transactions.hasReady { startQueuedTransactions() }
+            if atomicCommands.proposer.hasReady { startRounds() }
             if replica.store.hasChangedCollections {
-                atomicCommands.checkChangedCollections(&context, &replica)
+                orphanChunks.checkChangedCollections(&context, &replica)
+                dispatchEvents()
             }
             if context.replies.order.hasReady { startQueuedRequests() }
-        } while atomicCommands.queues.hasReady || context.replies.order.hasReady
-            || !replica.promises.freed.isEmpty
-            || atomicCommands.transactionQueue.hasReady
+        } while atomicCommands.proposer.hasReady || context.replies.order.hasReady
+            || replica.promises.hasFreedKeys
+            || transactions.hasReady
     }
 
     /// Delivers the queued internal events depth-first: all events caused by one are handled before
@@ -290,24 +294,18 @@ package struct Node: ~Copyable {
         case .searchSendFailed(let search): greps.fail(search: search, &context, replica)
         case .read(let request): reads.read(request, &context, &replica)
         case .localCopyConfirmed(let queue):
-            atomicCommands.confirmLocalCopy(of: queue, &context, &replica)
+            atomicCommands.proposer.confirmLocalCopy(of: queue, &context, &replica)
         case .roundDue(let queue): startRound(of: queue)
-        case .probeDue(let id): atomicCommands.resumeTransaction(id, &context, &replica)
+        case .probeDue(let id): transactions.resumeTransaction(id, &context, &replica)
         case .roundAccepted(let queue):
-            atomicCommands.finishAcceptedRound(of: queue, &context, &replica)
+            atomicCommands.proposer.finishAcceptedRound(of: queue, &context, &replica)
         case .accept(let request): writes.write(request, &context, &replica)
         case .write(let write): writes.write(write, &context, &replica)
-        case .mutate(let mutation, let level, let purpose, let deadline):
-            writes.write(
-                mutation, level: level, purpose: purpose, deadline: deadline, &context, &replica)
-        case .changeExpiry(let change, let deadline):
-            atomicCommands.execute(change, until: deadline, &context, &replica)
-        case .readFinished(_, .writeConflict(let id), let outcome):
-            writes.handleConflictRead(outcome, of: id, &context, &replica)
-        case .readFinished(let key, .trackedGet(let id), let outcome):
-            tracker.finishTrackedRead(key, id, outcome, &context, &replica)
-        case .readFinished(_, .feed(let id), let outcome):
-            feeds.finishRead(id, outcome, &context)
+        case .mutate(let mutation, let client):
+            writes.write(mutation, for: client, &context, &replica)
+        case .execute(let queued, let key):
+            atomicCommands.execute(queued, on: key, &context, &replica)
+        case .commandFinished(let requester, let response): deliver(response, to: requester)
         case .feedMemoryGranted(let id): _ = feeds.recipient(of: id)
         case .trackedWritesBegan(let keys, let session):
             tracker.beginOwnWrites(of: keys, by: session, now: context.now.instant)
@@ -317,23 +315,72 @@ package struct Node: ~Copyable {
         case .readFinished(_, .transaction, _) where !context.isSoleOwner && context.slice.isOver:
             context.postpone(event)
         case .readFinished(let key, let purpose, let outcome):
-            atomicCommands.handleRead(key, purpose, outcome, &context, &replica)
-        case .writeFinished(.readRepair(let repair), let partition, let outcome):
-            reads.handleRepairOutcome(repair, partition, with: outcome, &context, &replica)
-        case .writeFinished(let purpose, _, let outcome):
-            atomicCommands.handleWrite(purpose, outcome, &context, &replica)
-        case .rewriteNeeded(let key):
-            atomicCommands.rewriteUnchanged(key, requester: .none, &context, &replica)
+            deliver(outcome, of: key, for: purpose)
+        case .writeFinished(let purpose, let partition, let outcome):
+            deliver(outcome, in: partition, for: purpose)
         case .rewritten(let version, let original):
             jobs.announce(RewriteTable.Rewrite(version: version, original: original), &context)
-        case .awaitedKeyWritten(let key): atomicCommands.wakeBlockedClient(at: key, &context)
+        case .awaitedKeyWritten(let key): transactions.wakeBlockedClient(at: key, &context)
         case .publish(let payload, let channel):
             pubSub.publish(payload, to: channel, nil, &context)
         case .publicationsDue: pubSub.resume(&context)
         case .pollSubscribers(let query, let id):
             pubSub.pollSubscribers(query, for: .transaction(id), &context)
         case .subscribersPolled(let query, let counts, let id):
-            atomicCommands.handleSubscriberCounts(counts, query, for: id, &context, &replica)
+            transactions.handleSubscriberCounts(counts, query, for: id, &context, &replica)
+        }
+    }
+}
+
+// Delivers the outcomes of reads, writes and atomic commands to the components that requested them.
+extension Node {
+    private mutating func deliver(
+        _ outcome: ReadCoordinator.Outcome, of key: Key, for purpose: PendingRead.Purpose
+    ) {
+        switch purpose {
+        case .atomic(let rewrites):
+            atomicCommands.proposer.handleRead(
+                outcome, of: key, rewrites: rewrites, &context, &replica)
+        case .chunk(let collection, let name):
+            atomicCommands.proposer.handleChunkRead(
+                name, of: collection, outcome, &context, &replica)
+        case .transaction(let id, _, _):
+            transactions.run(id, reading: key, outcome, &context, &replica)
+        case .commitPart(let id):
+            promiseResolver.handleCommitPart(outcome, of: id, &context, &replica)
+        case .writeConflict(let id): writes.handleConflictRead(outcome, of: id, &context, &replica)
+        case .trackedGet(let id): tracker.finishTrackedRead(key, id, outcome, &context, &replica)
+        case .feed(let id): feeds.finishRead(id, outcome, &context)
+        case .get, .watch, .delete: break
+        }
+    }
+
+    private mutating func deliver(
+        _ outcome: WriteCoordinator.Outcome, in partition: Partition,
+        for purpose: PendingWrite.Purpose
+    ) {
+        switch purpose {
+        case .atomic(let queue):
+            atomicCommands.proposer.handleWrite(outcome, of: queue, &context, &replica)
+        case .chunk(let chunk, let ballot):
+            atomicCommands.proposer.handleChunkWrite(ballot, of: chunk, outcome, &context, &replica)
+        case .transaction(let id, _): transactions.run(id, writing: outcome, &context, &replica)
+        case .transactionRecovery(let id):
+            promiseResolver.handleRecoveryWrite(outcome, of: id, &context, &replica)
+        case .readRepair(let repair):
+            reads.handleRepairOutcome(repair, partition, with: outcome, &context, &replica)
+        case .client, .cleanup: break
+        }
+    }
+
+    private mutating func deliver(_ response: Response, to requester: QueuedCommand.Requester) {
+        switch requester {
+        case .fence(let id): atomicCommands.handleFence(response, of: id, &context, &replica)
+        case .transactionRecovery(let id):
+            promiseResolver.handleCommitRecord(response, of: id, &context, &replica)
+        case .orphanCheck(let key):
+            orphanChunks.deleteOrphanChunks(key, holding: response, &context, replica)
+        case .client, .clients, .peer, .write, .systemRecord, .computeLease, .none: break
         }
     }
 }

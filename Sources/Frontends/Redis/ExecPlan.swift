@@ -6,7 +6,7 @@ import GrepvineServices
 import GrepvineTransport
 
 /// The commands of a MULTI block, divided into those that run in its transaction and those that the
-/// connection runs once the transaction has committed (design decision 0064).
+/// connection runs once the transaction has committed.
 struct ExecPlan {
     /// One queued command.
     struct Step {

@@ -13,7 +13,6 @@ struct PendingCommand {
         /// Sets the next key to the argument that follows it (MSET).
         case setPair
         case delete
-        case expire(Expiration)
         /// Reads the key's current version for WATCH.
         case watch
         /// Runs an atomic command on the key at argument index `key`. A script that turns out to

@@ -209,13 +209,12 @@ extension RedisConnection {
             )
         case .flush, .flushDatabase, .watch, .transaction, .scan, .grep, .publish:
             return (.flush, 0)
-        case .get, .delete, .expire: break
+        case .get, .delete: break
         }
         let key = Key(Array(arguments[index + 1]))
         let size = node.expectedBytes(arguments[index + 1])
         switch requestKind {
         case .delete: return (.delete(key, state.writeLevel), size)
-        case .expire(let expiration): return (.expire(key, expiration, state.writeLevel), size)
         default: return (.get(key, state.readLevel), size)
         }
     }

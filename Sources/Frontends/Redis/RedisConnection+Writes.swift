@@ -13,8 +13,6 @@ extension RedisConnection {
     private struct WriteCommand {
         enum Kind {
             case atomic
-            /// An atomic command, unless the connection writes at ONE.
-            case expiry
             /// An atomic command if it has a condition.
             case set
             case delete
@@ -39,7 +37,6 @@ extension RedisConnection {
                 !RESPCommandSpec.table[number].mayNeedAudit
             else { return nil }
             switch definition.name {
-            case "expire", "pexpire", "expireat", "persist": kind = .expiry
             case "set": kind = .set
             case "del", "unlink": kind = .delete
             default:
@@ -71,7 +68,6 @@ extension RedisConnection {
             guard count - 2 <= DataCommands.maxRepeats,
                 node.mayBeChunked(arguments[1], readBy: self.id)
             else { return false }
-        case .expiry: guard state.writeLevel != .one else { return false }
         case .set: guard SetOptions.needsAtomicCommand(arguments) else { return false }
         case .delete:
             guard count == 2 else { return false }

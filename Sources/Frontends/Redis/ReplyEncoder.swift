@@ -147,9 +147,6 @@ struct ReplyEncoder {
     private func append(_ receipt: WriteReceipt, _ format: ReplyFormat, to output: inout IOBuffer) {
         switch format {
         case .ok: output.appendOK()
-        // A zero version means that the key had no TTL, so PERSIST wrote nothing.
-        case .persisted:
-            output.appendInteger(receipt.existed && receipt.version != .zero ? 1 : 0)
         default: output.appendInteger(receipt.existed ? 1 : 0)
         }
     }

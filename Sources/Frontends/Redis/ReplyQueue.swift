@@ -328,8 +328,6 @@ enum ReplyFormat {
     case type
     case ttl(milliseconds: Bool)
     case expiryTime(milliseconds: Bool)
-    /// PERSIST: 1 if a TTL was removed, otherwise 0.
-    case persisted
     /// The result of evaluating a read-only command on the fetched value.
     indirect case readCommand(AtomicCommand, of: Key)
     /// A `CommandReply`, encoded as it is.

@@ -114,7 +114,9 @@ extension LocalReplica {
             // Unlike a read, this does not protect the record from eviction.
             let record = store.find(hit.key)
             let reply = hit.key.bytes.withUnsafeBytes { readReply($0, record, partition, context) }
-            if reply.isRecovering {
+            // A grep does not wait for transactions, nor for their recovery.
+            if reply.isProvisional ? promises.hasProvisionalKeys(in: partition) : reply.isRecovering
+            {
                 skipped.unavailable.insert(partition)
                 skipped.stale.remove(partition)
             }

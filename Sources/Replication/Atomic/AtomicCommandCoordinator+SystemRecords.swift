@@ -32,8 +32,8 @@ extension AtomicCommandCoordinator {
         }
         let isLease = command.name == ComputeCommand.leaseName
         execute(
-            command, on: isLease ? InternalKey.computeLease(of: key) : key,
-            isLease ? .computeLease(id) : .client(id), until: end,
+            QueuedCommand(command, for: isLease ? .computeLease(id) : .client(id), until: end),
+            on: isLease ? InternalKey.computeLease(of: key) : key,
             &context, &replica)
     }
 
@@ -46,9 +46,10 @@ extension AtomicCommandCoordinator {
         }
         guard context.requireClusterTime(id) else { return }
         let timeout = min(deadline ?? context.timeouts.operation, context.timeouts.operation)
-        execute(
-            AtomicCommand(request), on: request.key, .systemRecord(request, id),
-            until: context.now.instant + timeout, &context, &replica)
+        let queued = QueuedCommand(
+            AtomicCommand(request), for: .systemRecord(request, id),
+            until: context.now.instant + timeout)
+        execute(queued, on: request.key, &context, &replica)
     }
 
     private func failure(

@@ -1,167 +1,390 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
 
-/// The component that executes atomic commands and transactions with Paxos (design decisions 0033
-/// and 0037). It proposes the commands for keys whose first owner is this node, forwards the
-/// others, and resolves abandoned promises.
+/// The component that takes each atomic command to the proposer of its key, which may be this
+/// node's, and determines the outcome if that proposer fails (rule C6).
+///
+/// All nodes choose the same proposer for a key, so that their commands do not preempt each other.
+/// Any node can propose at any time; ballots keep concurrent proposers safe.
 package struct AtomicCommandCoordinator {
-    package var queues: CommandQueues
-    /// Number of commands that are queued or in a round on this node.
-    package var count = 0
-    /// The transactions that this node coordinates, by ID.
-    package var transactions: [UInt64: RunningTransaction] = [:]
-    package var transactionQueue = TransactionQueue()
-    var spaceReservations = SpaceReservations()
-    var commitIDs = CommitIDPool()
-    /// The large transactions and Paxos rounds of any node that have reported progress, and are not
-    /// recovered before the deadline.
-    package var activeTransactions: [CommitRecord.ID: (coordinator: NodeID, deadline: Instant)] =
-        [:]
-    /// The abandoned transactions that this node is recovering, by commit record.
-    var transactionRecoveries: [CommitRecord.ID: TransactionRecovery] = [:]
-    package var forwarded = ForwardedCommands()
-    /// Maps the request ID of each query in flight that asks replicas whether a forwarded command
-    /// was applied to that command's key in `forwarded`.
-    var outcomeQueries: [UInt64: UInt64] = [:]
+    /// The replicas' answers to the question whether a fenced command was applied.
+    private struct OutcomeQuery {
+        let requestID: UInt64
+        /// The record that the command produced and its response, if an earlier query has found
+        /// them.
+        var found: (version: Version, response: [UInt8])?
+        var replies: [NodeID: OutcomeReply] = [:]
+    }
+
+    package var proposer: Proposer
+    private var forwarded = ForwardedCommands()
+    private var queries: [UInt64: OutcomeQuery] = [:]
     /// When commands may next be taken from a silent proposer early. A slow command silences each
     /// of its proposers, and would otherwise move between them until its deadline.
-    var nextEarlyRecovery = Instant.start
-    var orphanChunks = OrphanChunkCollector()
-    package var pinnedChunks = PinnedCollectionChunks()
-    /// The memory in bytes that rounds hold for the local copies with which they have started.
-    var localCopyBytes = 0
+    private var nextEarlyRecovery = Instant.start
     /// A buffer that is reused for each item of a batch frame.
-    var scratch = ByteWriter()
+    private var scratch = ByteWriter()
+
+    /// Delay before a rejected command or a failed fence is tried again.
+    private static let retryDelay = Duration.milliseconds(50)
 
     /// - Parameter seed: The seed for hashing keys.
-    package init(seed: UInt64) { queues = CommandQueues(seed: seed) }
+    package init(seed: UInt64) { proposer = Proposer(seed: seed) }
 
-    /// Whether any command or transaction is in flight, not counting blocked commands such as
-    /// BLPOP.
-    package var hasRequestsInFlight: Bool {
-        count > 0 || !forwarded.isEmpty || transactions.values.contains { !$0.isBlocked }
-    }
-
+    /// Number of commands that this node proposes or has forwarded.
+    package var count: Int { proposer.count + forwarded.count }
+    package var hasForwarded: Bool { forwarded.count > 0 }
+    var forwardedBytes: Int { forwarded.bytes }
     package var nextWake: Instant { forwarded.nextCheck }
 
-    /// The first request ID of each recent frame with forwarded commands, remembered so that a
-    /// duplicated frame is executed only once.
-    private var received: Set<MessageID> = []
-    private var receivedBefore: Set<MessageID> = []
-    private var nextRotation = Instant.start
+    // MARK: Forwarding
 
-    private struct MessageID: Hashable {
-        let peer: NodeID
-        let requestID: UInt64
+    /// Proposes or forwards a command.
+    ///
+    /// - Parameter minWindow: The least time in milliseconds that a proposer gets to take a ballot.
+    package mutating func execute(
+        _ queued: QueuedCommand, on key: Key, minWindow: Int64 = 0, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let (partition, level, now) = (
+            Partition(of: key), queued.command.level, context.now.instant
+        )
+        var target = level == .all ? nil : context.healthyFirstOwner(of: partition, replica)
+        var ownerCount = context.routes.ownerCount(of: partition)
+        if target == nil {
+            if let quorumFailure = context.unavailability(of: partition, at: level) {
+                let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+                return proposer.sendReply(queued.requester, .failure(failure), &context)
+            }
+            target = context.proposer(of: partition, replica)
+            ownerCount = context.topology?.owners(of: partition).count ?? 0
+        }
+        guard let target, let peer = context.peers.position(of: target) else {
+            return proposer.propose(queued, on: key, &context, &replica)
+        }
+        // The proposer is silent while it applies a command, which takes longer for a large one.
+        let wait =
+            context.retryNanoseconds * Int64(1 + queued.command.size / CommandQueue.largeRoundSize)
+        let roundTrip = context.peers.all[peer].health.latency?.wholeNanoseconds ?? 0
+        let pending = ForwardedCommand(
+            requestID: context.nextID(), queued: queued, key: key, proposer: target,
+            sentAt: (now, context.clockForClients, context.epoch),
+            window: max(minWindow, max(wait / 2, min(3 * roundTrip, 2 * wait)) / 1_000_000),
+            hadSingleOwner: ownerCount == 1)
+        let item = ForwardBatchMessage.Item(
+            sentAt: pending.sentAt.timestamp, maxBallot: pending.maxBallot,
+            timeout: UInt32(
+                clamping: max(1, (queued.deadline.nanoseconds - now.nanoseconds) / 1_000_000)),
+            key: key, command: queued.command)
+        guard item.fitsInFrame else { return proposer.propose(queued, on: key, &context, &replica) }
+        guard forwarded.count < context.limits.maxPendingOperations,
+            send(item, pending.requestID, to: target, &context)
+        else {
+            context.metrics.overloaded += 1
+            let cause = "too many commands are being forwarded to \(context.name(of: target))"
+            let failure = Failure(.overloaded, cause: cause, outcome: .notApplied)
+            return proposer.sendReply(queued.requester, .failure(failure), &context)
+        }
+        forwarded.insert(
+            pending, checkAt: min(queued.deadline, Instant(nanoseconds: now.nanoseconds + wait)))
     }
 
-    /// Records a frame with forwarded commands. Returns false if it is a duplicate.
-    mutating func isNew(
-        frame requestID: UInt64, from peer: NodeID, _ context: borrowing NodeContext
+    /// Sends a command to its proposer. Returns false if it definitely will not be sent.
+    private mutating func send(
+        _ item: ForwardBatchMessage.Item, _ requestID: UInt64, to target: NodeID,
+        _ context: inout NodeContext
     ) -> Bool {
+        guard item.size <= ForwardBatchMessage.maxItemSize,
+            let peer = context.paxosBatchPeer(target)
+        else {
+            var body = ByteWriter(capacity: 8 + item.size)
+            body.write(requestID)
+            item.write(to: &body)
+            return context.send(.forwardBatch, requestID, body.bytes, to: target)
+        }
+        scratch.removeAll()
+        item.write(to: &scratch)
+        return context.add(scratch.bytes, .forwardBatch, requestID, toPeerAt: peer)
+    }
+
+    /// Returns false if the body is malformed.
+    package mutating func handleForwardBatchReply(
+        _ body: UnsafeRawBufferPointer, from sender: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        var reader = BatchItemReader(body)
+        while reader.remaining > 0 {
+            guard let id = reader.word(), let bytes = reader.string(),
+                let response = CompactReply.response(decoding: bytes)
+            else { return false }
+            // The frame's header has the proposer's clock from before the later rounds.
+            _ = context.clock.observe(response.version.clock, at: context.now.wall)
+            handleForwardReply(response, of: id, from: sender, &context, &replica)
+        }
+        return true
+    }
+
+    package mutating func handleForwardReply(
+        _ response: Response, of requestID: UInt64, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard forwarded[requestID]?.proposer == peer else { return }
+        guard case .failure(let failure) = response, let pending = forwarded[requestID] else {
+            return finish(requestID, response, &context)
+        }
+        let next = context.now.instant + Self.retryDelay
+        switch failure.code {
+        case Failure.lateCommand.code:
+            context.metrics.lateCommands += 1
+            let elapsed = context.now.instant - pending.sentAt.instant
+            // The windows of later commands follow the peer's latency.
+            context.recordReply(from: peer, after: elapsed)
+            retry(
+                requestID, minWindow: 2 * max(pending.window, elapsed.wholeMilliseconds), &context,
+                &replica)
+        // The proposer has just started or resumed and will be ready soon, or another replica will
+        // have taken over. A proposer that cannot reach a quorum is avoided.
+        case .notReady, .unavailable, .notOwner:
+            guard failure.isDefinite, next < pending.queued.deadline else {
+                return finish(requestID, response, &context)
+            }
+            if failure.code == .unavailable { context.recordTimeout(of: peer) }
+            enter(.rejected, requestID)
+            forwarded.check(requestID, at: next)
+        // The reply does not fit into a frame.
+        case .tooLarge where pending.queued.isRepeatable:
+            _ = remove(requestID)
+            proposer.propose(pending.queued, on: pending.key, &context, &replica)
+        default: finish(requestID, response, &context)
+        }
+    }
+
+    /// Attends to the forwarded commands whose timers are due.
+    package mutating func wake(_ context: inout NodeContext, _ replica: inout LocalReplica) {
         let now = context.now.instant
-        if nextRotation <= now {
-            (receivedBefore, received) = (received, [])
-            // A duplicate of a frame is not delayed for longer than this.
-            nextRotation = now + context.timeouts.operation * 2
+        for requestID in forwarded.takeDue(at: now) {
+            guard let pending = forwarded[requestID] else { continue }
+            forwarded.check(
+                requestID, at: min(pending.queued.deadline, now + context.timeouts.retry))
+            switch pending.state {
+            case .rejected: retry(requestID, &context, &replica)
+            case _ where pending.queued.deadline <= now:
+                context.recordTimeout(of: pending.proposer)
+                let cause =
+                    "timed out waiting for a reply from \(context.name(of: pending.proposer))"
+                finish(
+                    requestID, .failure(Failure(.timedOut, cause: cause, outcome: .unknown)),
+                    &context)
+            case .sent:
+                context.recordTimeout(of: pending.proposer)
+                // Members exchange clock requests every second, so a proposer that sends nothing at
+                // all is paused or unreachable. One that is only busy or blocked is given more
+                // time.
+                if context.timeSinceLastFrame(from: pending.proposer) >= context.timeouts.retry * 3
+                {
+                    abandon(requestID, &context, &replica)
+                }
+            case .abandoned: fence(pending, &context)
+            case .fencing: break
+            case .querying(let id): sendQuery(id, &context, &replica)
+            }
         }
-        let messageID = MessageID(peer: peer, requestID: requestID)
-        return !receivedBefore.contains(messageID) && received.insert(messageID).inserted
     }
 
-    private var lastTime: (wall: WallTime, microseconds: Int64) = (WallTime(milliseconds: 0), 0)
-
-    /// Returns a synthetic microsecond count, up to 999, that orders commands within one
-    /// millisecond.
-    mutating func microseconds(at wall: WallTime) -> Int64 {
-        lastTime = wall == lastTime.wall ? (wall, min(999, lastTime.microseconds + 1)) : (wall, 0)
-        return lastTime.microseconds
-    }
-
-    /// The lowest ballot in use, which is a lower bound on the timestamps that this node's commands
-    /// and transactions may still write.
-    package var lowestBallot: HybridTimestamp? {
-        let ballots =
-            queues.all.compactMap(\.round?.ballot)
-            + transactions.values.flatMap(\.ballots.values)
-        return ballots.min()?.clock
-    }
-}
-
-/// Allocates the number that forms part of the key of a transaction's commit record. Numbers are
-/// reused, so that deleted commit records leave few tombstones.
-struct CommitIDPool {
-    private var free: [UInt32] = []
-    private var next: UInt32 = 0
-
-    mutating func allocate() -> UInt32 {
-        if let id = free.popLast() { return id }
-        next += 1
-        return next
-    }
-
-    /// Returns a number to the pool. Call this only when no write of the transaction can still be
-    /// applied.
-    mutating func release(_ id: UInt32) { free.append(id) }
-}
-
-/// Progress of completing a transaction whose coordinator appears to have failed.
-struct TransactionRecovery {
-    /// Number of the transaction's writes that are still in flight.
-    var outstanding = 0
-    /// Whether a write has failed in this attempt.
-    var hasFailed = false
-    /// The encoded commit record, used to delete it only if it is unchanged.
-    var value: [UInt8] = []
-    var unwritten: ArraySlice<Record> = []
-    /// The keys of the commit record's parts, and those that have not been read yet.
-    var parts: [Key] = []
-    var unreadParts: ArraySlice<Key> = []
-}
-
-/// An atomic command that is queued on the proposer for its key.
-package struct QueuedCommand {
-    /// The recipient of a command's reply.
-    package enum Requester {
-        case client(RequestID)
-        /// Pipelined requests that were combined into one command, in order.
-        case clients([RequestID])
-        /// The node that forwarded the command, and its request ID.
-        case peer(NodeID, UInt64)
-        /// This node, which is reading a commit record to recover a transaction.
-        case transactionRecovery(CommitRecord.ID)
-        /// This node, which is checking whether a collection still references suspected orphan
-        /// chunks.
-        case orphanCheck(Key)
-        /// A client's request to change an expiry, which expects a write receipt.
-        indirect case expiryChange(AtomicExpiryChange, deadline: Instant)
-        /// A request for a system record, which expects an entry or a write receipt.
-        indirect case systemRecord(SystemRecordRequest, RequestID)
-        /// A client's command on the lease record of a key. The reply has no version, because the
-        /// connection's next read of the key would require at least that version (rule R4).
-        case computeLease(RequestID)
-        /// Nothing waits for the reply, as when a key is rewritten only to end an abandoned Paxos
-        /// promise.
-        case none
-    }
-
-    let command: AtomicCommand
-    let requester: Requester
-    let deadline: Instant
-    /// The epoch in which a peer forwarded the command; nil for other commands.
-    var forwardedIn: UInt64?
-    /// Whether the command arrived in a `forwardBatch`, whose sender can decode a `CompactReply`.
-    var isFromBatch = false
-
-    /// Whether the key's owners have changed since the command was forwarded. The forwarding node
-    /// may have revoked the command on the earlier owners only, so it must not run (rule C6). A
-    /// key's only owner also rejects a command from a later epoch, because no other replica would
-    /// check its write against the owners of that epoch.
-    func isMisrouted(in partition: Partition, _ context: borrowing NodeContext) -> Bool {
-        guard let forwardedIn, forwardedIn != context.epoch, command.mayWrite else { return false }
-        guard forwardedIn < context.epoch else {
-            return context.topology?.owners(of: partition).count == 1
+    /// Executes a command again that was not applied and never will be, or that is repeatable.
+    private mutating func retry(
+        _ requestID: UInt64, minWindow: Int64 = 0, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard forwarded[requestID]?.queued.deadline ?? .start > context.now.instant,
+            let pending = remove(requestID)
+        else {
+            return finish(requestID, .failure(.queueTimeout), &context)
         }
-        return forwardedIn < context.topology?.changedAt(partition) ?? 0
+        if minWindow == 0, pending.state != .rejected { context.metrics.outcomesRecovered += 1 }
+        execute(pending.queued, on: pending.key, minWindow: minWindow, &context, &replica)
+    }
+
+    private mutating func finish(
+        _ requestID: UInt64, _ response: Response, _ context: inout NodeContext
+    ) {
+        guard let pending = remove(requestID) else { return }
+        proposer.sendReply(pending.queued.requester, response, &context)
+    }
+
+    private mutating func enter(_ state: ForwardedCommand.State, _ requestID: UInt64) {
+        if case .querying(let id) = forwarded[requestID]?.state { queries[id] = nil }
+        forwarded[requestID]?.state = state
+    }
+
+    private mutating func remove(_ requestID: UInt64) -> ForwardedCommand? {
+        let pending = forwarded.remove(requestID)
+        if case .querying(let id) = pending?.state { queries[id] = nil }
+        return pending
+    }
+
+    // MARK: Failed proposers
+
+    package mutating func linkDown(
+        _ peer: NodeID, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        for id in queries.keys.sorted() where queries[id]?.replies[peer] == nil {
+            handleOutcomeReply(.unknown, of: id, from: peer, &context, &replica)
+        }
+        for requestID in forwarded.ids(at: peer) { abandon(requestID, &context, &replica) }
+    }
+
+    /// Gives up on a silent proposer as soon as new commands avoid it, because those wait behind
+    /// their connection's earlier commands on the same key.
+    package mutating func abandonSilentProposers(
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let now = context.now.instant
+        guard hasForwarded, nextEarlyRecovery <= now else { return }
+        let silent = context.peers.all.filter(\.health.isSilent).map(\.id)
+        for requestID in silent.flatMap(forwarded.ids(at:)) {
+            guard let pending = forwarded[requestID], pending.state == .sent,
+                !pending.hadSingleOwner,
+                pending.queued.command.size < CommandQueue.largeRoundSize
+            else { continue }
+            nextEarlyRecovery = now + context.timeouts.operation
+            forwarded[requestID]?.awaitsProposerUntil = now + context.timeouts.retry * 2
+            abandon(requestID, &context, &replica)
+        }
+    }
+
+    /// Gives up on a command's proposer. A reply from it is still accepted.
+    private mutating func abandon(
+        _ requestID: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let pending = forwarded[requestID], pending.state == .sent else { return }
+        guard !pending.queued.isRepeatable, context.configuration.plantedBug != .repeatedCommands
+        else { return retry(requestID, &context, &replica) }
+        enter(.abandoned, requestID)
+        fence(pending, &context)
+    }
+
+    /// Rewrites the key above the command's `maxBallot`, after which the command can no longer take
+    /// effect. It waits for the window to pass, so that timestamps do not run ahead of the time.
+    private mutating func fence(_ pending: ForwardedCommand, _ context: inout NodeContext) {
+        let end = pending.sentAt.instant + .milliseconds(pending.window)
+        guard end <= context.now.instant else { return forwarded.check(pending.requestID, at: end) }
+        // Timestamps that are ahead already stand still, and peers follow only a small jump.
+        guard pending.maxBallot.wall - context.clockForClients.wall <= VersionClock.tolerance / 2
+        else {
+            return finishAsUnknown(pending, &context)
+        }
+        context.clock.advance(pending.maxBallot)
+        enter(.fencing, pending.requestID)
+        context.execute(.fence(), on: pending.key, for: .fence(pending.requestID))
+    }
+
+    package mutating func handleFence(
+        _ response: Response, of requestID: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let pending = forwarded[requestID], pending.state == .fencing else { return }
+        guard case .failure(let failure) = response else {
+            return startQuery(OutcomeQuery(requestID: requestID), &context, &replica)
+        }
+        enter(.abandoned, requestID)
+        forwarded.check(requestID, at: context.now.instant + Self.retryDelay)
+        if failure.code == .unavailable, failure.isDefinite { finishAsUnknown(pending, &context) }
+    }
+
+    /// Starts a query under a new ID, so that replies to the command's earlier ones are ignored.
+    private mutating func startQuery(
+        _ query: OutcomeQuery, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        let id = context.nextID()
+        enter(.querying(id), query.requestID)
+        queries[id] = OutcomeQuery(requestID: query.requestID, found: query.found)
+        sendQuery(id, &context, &replica)
+    }
+
+    /// Asks the new owners of these partitions about the commands whose outcome is open.
+    package mutating func reroute(
+        _ changed: PartitionSet, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        for (_, query) in queries.sorted(by: { $0.key < $1.key }) {
+            guard let key = forwarded[query.requestID]?.key, changed.contains(Partition(of: key))
+            else { continue }
+            startQuery(query, &context, &replica)
+        }
+    }
+
+    /// Asks the owners that have not replied yet.
+    private mutating func sendQuery(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let query = queries[id], let pending = forwarded[query.requestID] else { return }
+        let message = ForwardedCommandOutcomeQuery(
+            requestID: query.requestID, forwardedAt: pending.sentAt.timestamp,
+            version: query.found?.version, key: pending.key)
+        for owner in context.topology?.owners(of: Partition(of: pending.key)) ?? []
+        where query.replies[owner] == nil {
+            if !context.send(message, id, to: owner)
+                || owner == pending.proposer && context.isUnresponsive(owner)
+            {
+                queries[id]?.replies[owner] = .unknown
+            }
+        }
+        evaluate(id, &context, &replica)
+    }
+
+    package mutating func handleOutcomeReply(
+        _ reply: OutcomeReply, of id: UInt64, from owner: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        queries[id]?.replies[owner] = reply
+        evaluate(id, &context, &replica)
+    }
+
+    private mutating func evaluate(
+        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard var query = queries[id], let pending = forwarded[query.requestID],
+            let topology = context.topology
+        else { return }
+        let partition = Partition(of: pending.key)
+        let owners = topology.owners(of: partition)
+        var holders = 0
+        for case .accepted(let version, let response)? in owners.map({ query.replies[$0] }) {
+            // Only the latest write of a preempted proposer counts. The query must name it, because
+            // a replica that got the record by a repair has not cached the reply.
+            guard version == query.found?.version else {
+                query.found = (version, response)
+                return startQuery(query, &context, &replica)
+            }
+            holders += 1
+        }
+        if holders >= topology.repliesNeeded(at: pending.queued.command.level, for: partition),
+            let response = query.found?.response.withUnsafeBytes(CompactReply.response(decoding:))
+        {
+            context.metrics.outcomesRecovered += 1
+            return finish(query.requestID, response, &context)
+        }
+        // A proposer stores the record only after another owner has, unless it is the only one.
+        let others = owners.filter { $0 != pending.proposer }
+        let mayHaveBeenAlone =
+            pending.hadSingleOwner
+            || others.count < 2 && topology.changedAt(partition) > pending.sentAt.epoch
+        if !mayHaveBeenAlone, query.found == nil,
+            others.allSatisfy({ query.replies[$0] == .rejected })
+        {
+            return retry(query.requestID, &context, &replica)
+        }
+        if owners.allSatisfy({ query.replies[$0] != nil }) { finishAsUnknown(pending, &context) }
+    }
+
+    private mutating func finishAsUnknown(_ pending: ForwardedCommand, _ context: inout NodeContext)
+    {
+        guard pending.awaitsProposerUntil <= context.now.instant else { return }
+        let cause =
+            "\(context.name(of: pending.proposer)), to which the command was forwarded, is not"
+            + " responding"
+        finish(
+            pending.requestID, .failure(Failure(.unavailable, cause: cause, outcome: .unknown)),
+            &context)
     }
 }

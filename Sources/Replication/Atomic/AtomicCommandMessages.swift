@@ -1,34 +1,6 @@
 package import GrepvineDistCore
 import GrepvineTransport
 
-/// `forward`: carries an atomic command to the proposer for its key.
-package struct ForwardCommandMessage: DecodablePeerMessage {
-    package static let kind = PeerMessageKind.forward
-
-    var command: AtomicCommand
-    var key: Key
-
-    init(_ command: AtomicCommand, on key: Key) { (self.command, self.key) = (command, key) }
-
-    /// Whether the message certainly fits into a frame, and has no more values than a request may
-    /// have. A length prefix has at most 5 bytes.
-    static func fitsInFrame(_ command: AtomicCommand, on key: Key) -> Bool {
-        let values = command.arguments.count + 4
-        let size = command.size + key.bytes.count + 5 * values
-        return size <= FrameHeader.maxFrameSize - FrameHeader.size
-            && values < MsgpackValidator.defaultLimit
-    }
-
-    package func encoded() -> [UInt8] { Request.atomic(key, command).encoded() }
-
-    package init?(decoding body: UnsafeRawBufferPointer) {
-        guard case .atomic(let key, let command)? = try? Request(decoding: body) else {
-            return nil
-        }
-        self.init(command, on: key)
-    }
-}
-
 /// `forwardReply`: the proposer's response to a forwarded command, to be relayed to the client.
 package struct ForwardCommandReplyMessage: DecodablePeerMessage {
     package static let kind = PeerMessageKind.forwardReply
@@ -64,20 +36,30 @@ package struct PrepareRejectedMessage: EmptyMessage {
     package static let kind = PeerMessageKind.prepareRejected
 }
 
-/// `promiseRelease`: releases a promise on a replica, because the command will not write. The body
-/// is encoded like that of `prepare`.
+/// `promiseRelease`: releases a promise on a replica, because the proposer will not write under its
+/// ballot. The body holds the ballot (16 bytes), `willRetry` (1), and the key with a 2-byte length.
 package struct PromiseReleaseMessage: DecodablePeerMessage {
     package static let kind = PeerMessageKind.promiseRelease
 
-    package var ballot: Version
-    package var key: Key
+    var ballot: Version
+    var key: Key
+    var willRetry = false
 
-    init(_ ballot: Version, on key: Key) { (self.ballot, self.key) = (ballot, key) }
+    package func encoded() -> [UInt8] {
+        var body = ByteWriter(capacity: 19 + key.bytes.count)
+        body.write(ballot)
+        body.write(UInt8(willRetry ? 1 : 0))
+        body.write(uint16Prefixed: key.bytes)
+        return body.bytes
+    }
+}
 
-    package func encoded() -> [UInt8] { PaxosPrepareMessage(ballot).encoded(key: key.bytes) }
-
+extension PromiseReleaseMessage {
     package init?(decoding body: UnsafeRawBufferPointer) {
-        guard let (promise, key) = PaxosPrepareMessage.decode(body) else { return nil }
-        self.init(promise.ballot, on: Key(Array(key)))
+        var reader = BatchItemReader(body)
+        guard let ballot = reader.version(), let flag = reader.byte(), flag <= 1,
+            let key = reader.key(), reader.remaining == 0
+        else { return nil }
+        self.init(ballot: ballot, key: Key(Array(key)), willRetry: flag == 1)
     }
 }

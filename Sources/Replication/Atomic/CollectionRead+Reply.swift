@@ -62,7 +62,7 @@ extension CollectionPageRequest {
     }
 }
 
-extension AtomicCommandCoordinator {
+extension LocalReplica {
     /// Builds the proposer's reply to a page request. If it returns the current root and more pages
     /// follow, the root's chunks are pinned so that the client can read those pages.
     mutating func reply(
@@ -83,9 +83,8 @@ extension AtomicCommandCoordinator {
     }
 
     /// Returns the reply to a command that needs no Paxos round; nil if it needs one.
-    package static func localReply(
-        to command: AtomicCommand, on key: Key, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
+    package mutating func localReply(
+        to command: AtomicCommand, on key: Key, _ context: inout NodeContext
     ) -> CommandReply? {
         // Otherwise the script would be forwarded to a proposer that may have an engine.
         if command.isScript, context.configuration.scriptEngine == nil {
@@ -94,7 +93,7 @@ extension AtomicCommandCoordinator {
         guard let read = CollectionPageRequest(command), context.isOwner(of: Partition(of: key))
         else { return nil }
         return read.reply(
-            mayReadDisk: replica.store.hasColdValues,
-            localChunk: { localChunk($0, of: key, &context, &replica) })
+            mayReadDisk: store.hasColdValues,
+            localChunk: { localChunk($0, of: key, &context) })
     }
 }

@@ -13,7 +13,8 @@ extension CommandQueue {
         if let first = batch.first?.command, first.isForSystemRecord || first.isCompute {
             return max(1, batch.prefix { !$0.command.mayWrite }.count)
         }
-        batch = batch.prefix { !$0.command.isCompute }
+        let level = waiting[0].command.level
+        batch = batch.prefix { !$0.command.isCompute && $0.command.level == level }
         guard isShortOfSpace || wasOutOfSpace, let growth = batch.first?.command.growth else {
             return batch.count
         }

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineTransport
 
 /// The proposer's queue of atomic commands for one key. Commands that arrive during a Paxos round
 /// are batched into the next: the key is read once, the commands are applied in order, and the
@@ -15,6 +16,10 @@ package final class CommandQueue {
         @exclusivity(unchecked) var ballot: Version?
         /// Whether the round stores the value under its ballot even if no command changes it.
         @exclusivity(unchecked) var rewrites = false
+        /// The round also rewrites a value whose version is below this one.
+        @exclusivity(unchecked) var fenceLimit = Version.zero
+        /// The mutations before this position in the batch were overwritten by a later command.
+        @exclusivity(unchecked) var overwritten = 0
         @exclusivity(unchecked) var replies: [CommandReply] = []
         @exclusivity(unchecked) var admission = WriteAdmission.ordinary
         /// The proposer's own record at the start of the round, until phase 1 has ended.
@@ -33,6 +38,35 @@ package final class CommandQueue {
         }
 
         var deadline: Instant { batch.reduce(.start) { max($0, $1.deadline) } }
+
+        /// The level of phase 2, which all commands of a batch share.
+        var level: Consistency { batch[0].command.level }
+
+        /// The version in a command's response. A receipt names the value that was written, so an
+        /// overwritten mutation gets a version just below the round's, which no record has.
+        func version(ofCommand index: Int, below version: Version) -> Version {
+            guard index < overwritten, batch[index].command.mutation != nil else { return version }
+            return Version(
+                clock: version.clock, origin: version.origin &- UInt64(overwritten - index))
+        }
+
+        /// The encoded replies to the commands that other nodes forwarded. They are sent with the
+        /// record, so that the replicas can supply them if the proposer fails (rule C6).
+        var forwardedReplies: [UInt8] {
+            guard let ballot, batch.contains(where: \.isForwarded) else { return [] }
+            var writer = ByteWriter(capacity: 64 * batch.count)
+            for (index, reply) in replies.enumerated() {
+                guard case .peer(let id) = batch[index].requester else { continue }
+                let version = version(ofCommand: index, below: ballot)
+                if let compact = CompactReply(reply, version) {
+                    ForwardedReplyCodec.write(compact, to: id, in: &writer)
+                } else {
+                    ForwardedReplyCodec.write(
+                        Response.atomic(reply, version).encoded(), to: id, in: &writer)
+                }
+            }
+            return writer.bytes
+        }
     }
 
     /// The proposer's own record of the key, and the round's result if a quorum has that record.
@@ -70,6 +104,7 @@ package final class CommandQueue {
         let before: StoredValue?
         var after: StoredValue?
         var hasChanged = false
+        var isBelowFence = false
     }
 
     /// Maximum number of commands in one round.
@@ -130,7 +165,8 @@ package final class CommandQueue {
         guard let round = round.take() else { return }
         round.batch.removeAll(keepingCapacity: round.batch.capacity <= 8)
         round.replies.removeAll(keepingCapacity: round.replies.capacity <= 8)
-        (round.ballot, round.admission) = (nil, .ordinary)
+        (round.ballot, round.admission, round.overwritten) = (nil, .ordinary, 0)
+        (round.rewrites, round.fenceLimit) = (false, .zero)
         if round.usesChunks { round.chunkState = [] }
     }
 }

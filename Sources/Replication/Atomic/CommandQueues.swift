@@ -1,15 +1,17 @@
 import GrepvineDistCore
-package import GrepvineStorage
+import GrepvineStorage
 
 /// The proposer's command queues by key, and the list of those that may start a round.
-package struct CommandQueues {
+struct CommandQueues {
     private let seed: UInt64
     private var index = SlotIndex()
     /// The queues by their slot in `index`, including those that are not in use.
     private var slots: [CommandQueue] = []
     /// The slots of the queues that may start a round, oldest first.
     private var ready = ReplicaPrefetchBatch()
-    private var spareBatch = ReplicaPrefetchBatch()
+    /// The queues that were ready before those, of which the first `taken` have been started.
+    private var starting = ReplicaPrefetchBatch()
+    private var taken = 0
 
     init(seed: UInt64) { self.seed = seed }
 
@@ -42,26 +44,20 @@ package struct CommandQueues {
         ready.append(UInt64(queue.slot), RecordStore.Prefetch(queue.hash, for: .write))
     }
 
-    package var hasReady: Bool { !ready.indices.isEmpty }
+    var hasReady: Bool { !ready.indices.isEmpty || taken < starting.indices.count }
 
-    /// Empties the list of ready queues. The caller gets each of them with `queue(_:of:_:)`, and
-    /// then passes the list to `recycle`.
-    package mutating func takeReady() -> ReplicaPrefetchBatch {
-        var batch = spareBatch.take()
-        swap(&batch, &ready)
-        return batch
+    /// Removes the oldest ready queue, and prefetches the records of the following ones.
+    mutating func takeReady(_ store: borrowing RecordStore) -> CommandQueue? {
+        guard hasReady else { return nil }
+        if taken == starting.indices.count {
+            swap(&starting, &ready)
+            (ready, taken) = (ready.take(), 0)
+        }
+        taken += 1
+        return slots[Int(starting.item(taken - 1, in: store).id)]
     }
 
-    /// Returns one of the ready queues, and prefetches the records of the following ones.
-    package func queue(
-        _ position: Int, of batch: ReplicaPrefetchBatch, _ store: borrowing RecordStore
-    ) -> CommandQueue {
-        slots[Int(batch.item(position, in: store).id)]
-    }
-
-    package mutating func recycle(_ batch: consuming ReplicaPrefetchBatch) { spareBatch = batch }
-
-    package mutating func releaseSpareCapacity() {
+    mutating func releaseSpareCapacity() {
         if index.hasSpareCapacity { (index, slots) = (SlotIndex(), []) }
     }
 

@@ -1,33 +1,45 @@
-package import GrepvineDistCore
+import GrepvineDistCore
 
 /// An atomic command that was forwarded to its proposer and awaits a reply.
 struct ForwardedCommand {
+    enum State: Equatable {
+        case sent
+        /// The proposer has rejected the command without applying it.
+        case rejected
+        /// The proposer is presumed to have failed, and the command's window has yet to pass.
+        case abandoned
+        /// The key is being rewritten above the command's `maxBallot`.
+        case fencing
+        /// The replicas are being asked for the outcome, by the query with this ID.
+        case querying(UInt64)
+    }
+
     let requestID: UInt64
-    let command: AtomicCommand
+    let queued: QueuedCommand
     let key: Key
-    let requester: QueuedCommand.Requester
     let proposer: NodeID
-    let deadline: Instant
-    /// This node's latest timestamp when it forwarded the command. The proposer's ballot is higher.
-    let forwardedAt: HybridTimestamp
+    /// When the command was forwarded. Its ballots are above `timestamp` by at most `window`
+    /// milliseconds.
+    let sentAt: (instant: Instant, timestamp: HybridTimestamp, epoch: UInt64)
+    let window: Int64
     /// Whether the proposer was the key's only owner then, and so could apply the command alone.
     let hadSingleOwner: Bool
+    var state = State.sent
     /// When the command next needs attention if it has no reply.
     fileprivate(set) var checkAt = Instant.distantFuture
-    /// Progress in asking the replicas whether the command was applied; set once the proposer is
-    /// presumed to have failed.
-    var recovery: PendingOutcomeRecovery?
     /// The outcome is not reported as unknown before this time, as the proposer may only be busy.
     var awaitsProposerUntil = Instant.start
-    /// Whether the proposer rejected the command without applying it, so that it can be forwarded
-    /// again.
-    var wasRejected = false
+
+    var maxBallot: HybridTimestamp {
+        HybridTimestamp(
+            rawValue: queued.isRepeatable ? .max : sentAt.timestamp.rawValue + UInt64(window) << 16)
+    }
 }
 
 /// The commands that this node has forwarded, by request ID.
 ///
 /// Nearly all of them get their reply long before their time is up, so they share one timer.
-package struct ForwardedCommands {
+struct ForwardedCommands {
     private var index = SlotIndex()
     /// The commands by their slot in `index`.
     private var slots: [ForwardedCommand?] = []
@@ -37,9 +49,10 @@ package struct ForwardedCommands {
     /// The shortest time between two scans for commands that are due.
     private static let resolution = Duration.milliseconds(10)
 
-    package var count: Int { index.count }
+    var count: Int { index.count }
 
-    var isEmpty: Bool { index.count == 0 }
+    /// The total size of the commands in bytes.
+    private(set) var bytes = 0
 
     /// Accesses a command in place. An assignment neither adds nor removes one.
     subscript(id: UInt64) -> ForwardedCommand? {
@@ -54,6 +67,7 @@ package struct ForwardedCommands {
         let slot = index.insert(command.requestID)
         if slot == slots.count { slots.append(nil) }
         command.checkAt = time
+        bytes += command.queued.command.size
         slots[slot] = command
         nextCheck = min(nextCheck, time)
     }
@@ -61,6 +75,7 @@ package struct ForwardedCommands {
     mutating func remove(_ id: UInt64) -> ForwardedCommand? {
         guard let slot = index.slot(of: id) else { return nil }
         index.remove(id, slot: slot)
+        bytes -= slots[slot]?.queued.command.size ?? 0
         return slots[slot].take()
     }
 
@@ -77,7 +92,7 @@ package struct ForwardedCommands {
     }
 
     /// Returns the IDs of the commands that are due, ascending, and cancels their checks.
-    package mutating func takeDue(at now: Instant) -> [UInt64] {
+    mutating func takeDue(at now: Instant) -> [UInt64] {
         guard nextCheck <= now else { return [] }
         var (due, next): ([UInt64], Instant) = ([], .distantFuture)
         for slot in slots.indices {

@@ -1,32 +1,34 @@
 import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 
-/// State of the garbage collector for chunks that no collection references (design decision 0062).
+/// The garbage collector for chunks that no collection references (design decision 0062).
 ///
 /// Atomic commands and transactions delete the chunks that they drop. The collector deletes the
 /// others: at once when a root is deleted, overwritten or has expired, and by a periodic scan when
 /// a writer has failed.
-struct OrphanChunkCollector {
+package struct OrphanChunkCollector {
     /// The collections that the current pass of the scan has yet to check, last one first.
-    fileprivate var remaining: [Key] = []
+    private var remaining: [Key] = []
     /// When the scan first found each chunk unreferenced, by collection key and chunk name.
-    fileprivate var unreferencedSince: [Key: [[UInt8]: Instant]] = [:]
+    private var unreferencedSince: [Key: [[UInt8]: Instant]] = [:]
     /// The names of the chunks that the local root does not reference, by collection key. They
     /// await confirmation by a quorum.
-    fileprivate var suspected: [Key: [[UInt8]]] = [:]
+    private var suspected: [Key: [[UInt8]]] = [:]
     /// The collections to check again at the next tick.
-    fileprivate var postponed: Set<Key> = []
-    fileprivate var nextScan = Instant.start
+    private var postponed: Set<Key> = []
+    private var nextScan = Instant.start
 
     private static let interval = Duration.seconds(1)
     /// Maximum number of collections and of chunks that the scan checks per interval.
     private static let maxChecksPerScan = (collections: 200, chunks: 10_000)
     /// Maximum number of chunks that are deleted after one confirmation.
-    fileprivate static let maxDeletions = 4096
+    private static let maxDeletions = 4096
+
+    package init() {}
 
     /// Returns the collections that the scan checks now.
-    fileprivate mutating func takeDue(at now: Instant, in store: borrowing RecordStore) -> [Key] {
+    private mutating func takeDue(at now: Instant, in store: borrowing RecordStore) -> [Key] {
         guard nextScan <= now else { return [] }
         nextScan = now + Self.interval
         if remaining.isEmpty {
@@ -75,7 +77,7 @@ private struct LocalCollection {
     }
 }
 
-extension AtomicCommandCoordinator {
+extension OrphanChunkCollector {
     /// Checks the collections that the store reports as changed.
     package mutating func checkChangedCollections(
         _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -89,22 +91,22 @@ extension AtomicCommandCoordinator {
         let collection = LocalCollection(key, &context, &replica)
         // The collection was evicted while this root was being written.
         guard !collection.hasEvictedChunk else { return replica.evictCollection(key) }
-        guard proposer(of: Partition(of: key), context, replica) == context.id else { return }
+        guard context.proposer(of: Partition(of: key), replica) == context.id else { return }
         let names = collection.unreferenced.filter(\.isSuperseded).map(\.name)
         confirmOrphans(names, of: key, &context, &replica)
     }
 
     /// Continues the periodic scan. Called every 100 ms.
-    package mutating func scanForOrphanChunks(
+    package mutating func tick(
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let postponed = orphanChunks.postponed.sorted()
-        orphanChunks.postponed = []
-        for key in postponed { checkChanged(key, &context, &replica) }
-        if orphanChunks.nextScan <= context.now.instant {
-            pinnedChunks.removeExpired(at: context.now.instant)
+        let keys = postponed.sorted()
+        postponed = []
+        for key in keys { checkChanged(key, &context, &replica) }
+        if nextScan <= context.now.instant {
+            replica.pinnedChunks.removeExpired(at: context.now.instant)
         }
-        for key in orphanChunks.takeDue(at: context.now.instant, in: replica.store) {
+        for key in takeDue(at: context.now.instant, in: replica.store) {
             scan(key, &context, &replica)
         }
     }
@@ -117,7 +119,7 @@ extension AtomicCommandCoordinator {
             replica.state(of: partition, context).countsForQuorum
         else {
             // The grace period starts again if the partition comes back.
-            orphanChunks.unreferencedSince[key] = nil
+            unreferencedSince[key] = nil
             return
         }
         let collection = LocalCollection(key, &context, &replica)
@@ -125,18 +127,18 @@ extension AtomicCommandCoordinator {
         // A writer gets time to finish and to delete its own garbage. Other owners wait longest,
         // because they collect only the chunks that the proposer does not have.
         let inFlight = context.timeouts.operation * 4
-        let isProposer = proposer(of: partition, context, replica) == context.id
+        let isProposer = context.proposer(of: partition, replica) == context.id
         var since: [[UInt8]: Instant] = [:]
         var overdue: [[UInt8]] = []
         for (name, isSuperseded) in collection.unreferenced {
-            let first = orphanChunks.unreferencedSince[key]?[name] ?? now
+            let first = unreferencedSince[key]?[name] ?? now
             since[name] = first
             let grace =
                 !isProposer
                 ? inFlight + PinnedCollectionChunks.duration : isSuperseded ? .seconds(1) : inFlight
             if first + grace <= now { overdue.append(name) }
         }
-        orphanChunks.unreferencedSince[key] = since.isEmpty ? nil : since
+        unreferencedSince[key] = since.isEmpty ? nil : since
         confirmOrphans(overdue, of: key, &context, &replica)
     }
 
@@ -145,26 +147,27 @@ extension AtomicCommandCoordinator {
     private mutating func confirmOrphans(
         _ names: [[UInt8]], of key: Key, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
-        let names = names.filter { !pinnedChunks.mustKeep($0, of: key) }
+        let names = names.filter { !replica.pinnedChunks.mustKeep($0, of: key) }
         guard !names.isEmpty, context.isSoleOwner || context.time.isKnown,
             context.configuration.plantedBug != .leakedChunks
         else { return }
         // A rewrite in flight proves nothing about chunks that are newer than its ballot.
-        let isConfirming = orphanChunks.suspected[key] != nil
-        if isConfirming || names.count > OrphanChunkCollector.maxDeletions {
-            orphanChunks.postponed.insert(key)
+        let isConfirming = suspected[key] != nil
+        if isConfirming || names.count > Self.maxDeletions {
+            postponed.insert(key)
         }
         guard !isConfirming else { return }
-        orphanChunks.suspected[key] = Array(names.prefix(OrphanChunkCollector.maxDeletions))
-        rewriteUnchanged(key, requester: .orphanCheck(key), &context, &replica)
+        suspected[key] = Array(names.prefix(Self.maxDeletions))
+        context.execute(.noOp, on: key, for: .orphanCheck(key))
     }
 
     /// Deletes the suspected chunks that their collection does not reference, judging by its value
     /// as confirmed by a quorum. If the confirmation failed, the scan finds the chunks again.
-    mutating func deleteOrphanChunks(
-        _ collection: Key, holding response: Response, _ context: inout NodeContext
+    package mutating func deleteOrphanChunks(
+        _ collection: Key, holding response: Response, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
-        guard let suspected = orphanChunks.suspected.removeValue(forKey: collection),
+        guard let suspected = self.suspected.removeValue(forKey: collection),
             case .atomic(let reply, _) = response
         else { return }
         var listed: Set<[UInt8]> = []
@@ -173,6 +176,6 @@ extension AtomicCommandCoordinator {
         case .null: break
         default: return
         }
-        deleteChunks(suspected.filter { !listed.contains($0) }, of: collection, &context)
+        replica.deleteChunks(suspected.filter { !listed.contains($0) }, of: collection, &context)
     }
 }

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineTransport
 
 /// `outcomeQuery`: asks a replica whether it accepted a forwarded command whose proposer has
-/// failed. A replica that has not accepted the command rejects it from then on.
+/// failed. The sender has fenced the command before.
 ///
 /// The body holds the command's request ID (8 bytes), `forwardedAt` (8), `version` or zeroes (16),
 /// and the key.
@@ -54,7 +54,7 @@ package struct ForwardedCommandOutcomeQuery: DecodablePeerMessage, Equatable {
 package enum OutcomeReply: DecodablePeerMessage, Equatable {
     package static let kind = PeerMessageKind.outcomeReply
 
-    /// The replica has not accepted a record that the command produced, and never will.
+    /// The replica has not accepted a record that the command produced.
     case rejected
     /// The replica accepted the record that the command produced. A newer write may have replaced
     /// it since.

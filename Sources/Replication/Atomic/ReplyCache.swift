@@ -2,13 +2,12 @@ package import GrepvineDistCore
 
 /// Identifies an atomic command that was forwarded to a proposer: the forwarding node and the
 /// request ID of its frame.
-struct ForwardedCommandID: Hashable {
+package struct ForwardedCommandID: Hashable {
     let node: NodeID
     let requestID: UInt64
 }
 
-/// A replica's short-lived cache of the replies to forwarded atomic commands (design decision
-/// 0047).
+/// A replica's short-lived cache of the replies to forwarded atomic commands (rule C6).
 ///
 /// The proposer sends the replies along with the record that the commands produced. If the proposer
 /// fails, the forwarding node queries the other replicas to learn whether its command was applied
@@ -45,11 +44,6 @@ package struct ReplyCache {
     /// buffer `recent`. It is built on the first query.
     private var table: [ForwardedCommandID: CachedReply]?
     private var indexedBytes = 0
-    /// Commands that their forwarding node is retrying elsewhere, each with the time until which a
-    /// write from the old proposer may still arrive.
-    private var revoked: [ForwardedCommandID: Instant] = [:]
-    /// Nil if this node had no previous boot, or once that boot's revocations would have expired.
-    package var lostRevocations: LostRevocations?
 
     /// - Parameter retention: How long after its start a command may still write.
     init(retention: Duration) { self.retention = retention }
@@ -64,6 +58,7 @@ package struct ReplyCache {
     // MARK: Storing
 
     mutating func store(_ replies: UnsafeRawBufferPointer, of version: Version, now: Instant) {
+        guard !replies.isEmpty else { return }
         if recent.bytes.count + replies.count > Self.maxLogSize || lastRotation + retention < now {
             rotate(now)
         }
@@ -76,11 +71,8 @@ package struct ReplyCache {
         recent.newest = max(recent.newest, version.clock)
     }
 
-    /// Forgets command revocations that have expired, and frees cached replies that are too old to
-    /// be queried.
+    /// Frees the cached replies that are too old to be queried.
     package mutating func expire(now: Instant) {
-        if !revoked.isEmpty { revoked = revoked.filter { $0.value > now } }
-        if let start = lostRevocations?.start, start + retention < now { lostRevocations = nil }
         guard lastRotation + retention < now, !recent.bytes.isEmpty || !previous.bytes.isEmpty
         else { return }
         rotate(now)
@@ -119,21 +111,6 @@ package struct ReplyCache {
         }
     }
 
-    // MARK: Revocation
-
-    /// Revokes a command that may be retried elsewhere. From now on, this replica rejects writes
-    /// from the old proposer that contain the command.
-    mutating func revoke(_ id: ForwardedCommandID, now: Instant) { revoked[id] = now + retention }
-
-    func isRevoked(_ id: ForwardedCommandID) -> Bool { !revoked.isEmpty && revoked[id] != nil }
-
-    /// Whether one of these commands is revoked, or may have been before a restart.
-    func isAnyRevoked(in replies: UnsafeRawBufferPointer) -> Bool {
-        guard !revoked.isEmpty || lostRevocations != nil else { return false }
-        return ForwardedReplyCodec(Array(replies)[...]).contains {
-            isRevoked($0.id) || lostRevocations?.mayContain($0.id) == true
-        }
-    }
 }
 
 /// Encodes and iterates over the replies to forwarded commands that follow the header of a `write`

@@ -1,3 +1,4 @@
+package import GrepvineDataTypes
 package import GrepvineDistCore
 
 /// A notification or request from one component of a node to another, delivered by
@@ -52,10 +53,12 @@ package enum ComponentEvent {
     indirect case write(PendingWrite)
     /// Requests phase 2 of a Paxos round or transaction for one record.
     case accept(AcceptRequest)
-    /// Requests that a mutation be assigned a version and replicated to the owners of its key.
-    indirect case mutate(Mutation, level: Consistency, PendingWrite.Purpose, deadline: Instant)
-    /// Requests that an expiry be changed by an atomic command.
-    indirect case changeExpiry(AtomicExpiryChange, deadline: Instant)
+    /// Requests that a mutation be assigned a version and replicated as a plain write.
+    indirect case mutate(Mutation, ClientWrite)
+    /// Requests that an atomic command run on the proposer of its key.
+    indirect case execute(QueuedCommand, Key)
+    /// An atomic command requested by another component has finished.
+    indirect case commandFinished(QueuedCommand.Requester, Response)
     /// A read requested by another component has finished.
     indirect case readFinished(Key, PendingRead.Purpose, ReadCoordinator.Outcome)
     /// A quorum has the version of the local copy with which the queue's round has started.
@@ -68,8 +71,6 @@ package enum ComponentEvent {
     case probeDue(UInt64)
     /// A write requested by another component, not directly by a client, has finished.
     indirect case writeFinished(PendingWrite.Purpose, Partition, WriteCoordinator.Outcome)
-    /// A transaction cannot read the key until its value has been written under a new ballot.
-    case rewriteNeeded(Key)
     /// A key is about to get a new version without a change of its value.
     indirect case rewritten(version: Version, original: Version)
     /// A key on which clients of this node are blocked was written.
@@ -87,7 +88,7 @@ package enum ComponentEvent {
     indirect case subscribersPolled(SubscribersQuery, [[UInt8]: Int], transaction: UInt64)
 }
 
-/// A quorum read on behalf of an atomic command, a transaction or a delete.
+/// A quorum read on behalf of an atomic command or a transaction.
 package struct QuorumReadRequest {
     let key: Key
     let ballot: Version?
@@ -98,7 +99,8 @@ package struct QuorumReadRequest {
     /// The version of the local record, if the round of this queue has just read it. The read may
     /// then end with `localCopyConfirmed` instead of returning the record.
     var localCopy: (version: Version, queue: CommandQueue)?
-    var level = Consistency.quorum
+    /// Whether the proposer has had a conflict. A batched prepare cannot wait for its turn.
+    var isRetry = false
 }
 
 /// The write of one record of an atomic command or transaction; see `NodeContext.write`.
@@ -124,19 +126,27 @@ package final class AcceptRequest {
 }
 
 extension NodeContext {
+    /// Starts an atomic command on behalf of this node.
+    mutating func execute(
+        _ command: AtomicCommand, on key: Key, for requester: QueuedCommand.Requester = .none
+    ) {
+        let queued = QueuedCommand(command, for: requester, until: operationDeadline)
+        events.append(.execute(queued, key))
+    }
+
     /// Starts a quorum read for an atomic command or transaction.
     ///
     /// - Parameter ballot: Makes the read Paxos phase 1: the owners promise to reject older writes
     ///   (rule C2).
     mutating func read(
         _ key: Key, under ballot: Version?, for purpose: PendingRead.Purpose,
-        atLeast: Version = .zero, until deadline: Instant
+        atLeast: Version = .zero, isRetry: Bool = false, until deadline: Instant
     ) {
         events.append(
             .read(
                 QuorumReadRequest(
                     key: key, ballot: ballot, purpose: purpose, atLeast: atLeast,
-                    deadline: deadline)))
+                    deadline: deadline, isRetry: isRetry)))
     }
 
     /// Replicates the result of an atomic command or transaction to all owners (Paxos phase 2). The

@@ -39,13 +39,11 @@ extension NodeContext {
     /// Sends a message to a peer or to this node. A message to this node is delivered after the
     /// sending component returns. Returns false if the message definitely will not be sent.
     package mutating func send<Message: DecodablePeerMessage>(
-        _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil,
-        includesSendTime: Bool = false
+        _ message: Message, _ request: UInt64, to node: NodeID, deadline: Instant? = nil
     ) -> Bool {
         guard node == id else {
             return send(
-                Message.kind, request, message.encoded(), to: node, deadline: deadline,
-                includesSendTime: includesSendTime)
+                Message.kind, request, message.encoded(), to: node, deadline: deadline)
         }
         let header = header(of: Message.kind, request: request)
         events.append(
@@ -55,22 +53,17 @@ extension NodeContext {
 
     /// Appends an encoded message to the peer's outbox. Returns false if it definitely will not be
     /// sent.
-    ///
-    /// - Parameter includesSendTime: Whether the header's clock must reflect the current time, so
-    ///   that the receiver can compute the frame's age.
     package mutating func send(
         _ kind: PeerMessageKind, _ request: UInt64, _ body: [UInt8], to peer: NodeID,
-        deadline: Instant? = nil, includesSendTime: Bool = false
+        deadline: Instant? = nil
     ) -> Bool {
         guard let index = peers.position(of: peer),
             peers.all[index].isConnected || peers.all[index].isDialingBack
         else { return false }
         let remaining = deadline.map { max(1, ($0 - now.instant).wholeMilliseconds) } ?? 0
-        let timestamp =
-            includesSendTime ? max(clock.latest, HybridTimestamp(now.wall)) : clock.latest
         let header = FrameHeader(
             kind: kind.rawValue, requestID: request, epoch: topology?.epoch ?? 0,
-            clock: timestamp.rawValue, deadline: UInt32(clamping: remaining))
+            clock: clock.latest.rawValue, deadline: UInt32(clamping: remaining))
         return peers.all[index].outbox.append(header, body)
     }
 

@@ -137,6 +137,16 @@ package struct NodeContext: ~Copyable {
     /// Whether the partition has a single owner, whose reply satisfies every consistency level.
     func isUnreplicated(_ partition: Partition) -> Bool { routes.ownerCount(of: partition) == 1 }
 
+    private var lastCommand = (wall: WallTime(milliseconds: 0), microseconds: Int64(0))
+
+    /// Returns a synthetic microsecond count, up to 999, that orders commands within one
+    /// millisecond.
+    mutating func nextMicroseconds() -> Int64 {
+        let next = now.wall == lastCommand.wall ? min(999, lastCommand.microseconds + 1) : 0
+        lastCommand = (now.wall, next)
+        return next
+    }
+
     package var operationDeadline: Instant {
         mutating get {
             if cachedDeadline.of != now.instant {

@@ -6,7 +6,7 @@ package import GrepvineDistCore
 /// Avoid it on the GET and SET path: Swift 6.3 specialises generics across modules only if they are
 /// `public`, so an insertion from another module costs about a thousand instructions.
 package struct TimerWheel<Item> {
-    private var buckets: [[Item]]
+    private var buckets: [Int: [Item]] = [:]
     /// Bitmap of the non-empty buckets, so that the search for the next one skips 64 at a time.
     private var occupied = [UInt64](repeating: 0, count: 8192 / 64)
     /// The first tick that has not been processed.
@@ -20,7 +20,6 @@ package struct TimerWheel<Item> {
     /// - Parameter tick: The wheel's resolution. An item fires at most two ticks late.
     package init(startingAt now: Instant, tick: Duration = .milliseconds(10)) {
         self.tick = tick.wholeNanoseconds
-        buckets = Array(repeating: [], count: 8192)
         currentTick = now.nanoseconds / self.tick
     }
 
@@ -29,7 +28,7 @@ package struct TimerWheel<Item> {
     package mutating func add(_ item: Item, deadline: Instant) {
         let number = max(currentTick, min(deadline.nanoseconds / tick + 1, currentTick + 8191))
         let bucket = Int(number % 8192)
-        buckets[bucket].append(item)
+        buckets[bucket, default: []].append(item)
         occupied[bucket / 64] |= 1 << UInt64(bucket % 64)
         firstTick = min(firstTick, number)
         count += 1
@@ -42,10 +41,9 @@ package struct TimerWheel<Item> {
         var expired: [Item] = []
         while firstTick <= target {
             let bucket = Int(firstTick % 8192)
-            expired.append(contentsOf: buckets[bucket])
-            count -= buckets[bucket].count
-            // Release the storage; otherwise every bucket would retain its peak capacity.
-            buckets[bucket] = []
+            let items = buckets.removeValue(forKey: bucket) ?? []
+            expired += items
+            count -= items.count
             occupied[bucket / 64] &= ~(1 << UInt64(bucket % 64))
             advanceFirstTick()
         }

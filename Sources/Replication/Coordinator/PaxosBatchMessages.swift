@@ -2,7 +2,7 @@ import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-// The batch messages of Paxos rounds (design decision 0090). Each item starts with its 8-byte
+// The batch messages of Paxos rounds. Each item starts with its 8-byte
 // request ID. Replicas answer them as they answer `versionBatch` and `writeBatch`.
 
 /// `prepareBatch`: requests a promise and the stored version for each of a list of keys.

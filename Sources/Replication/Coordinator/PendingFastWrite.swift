@@ -5,8 +5,6 @@ package struct PendingFastWrite {
     /// The operation that a write belongs to.
     enum Role {
         case set
-        /// A delete or SET whose version is above those that a quorum has returned.
-        case afterRead(existed: Bool)
         /// Paxos phase 2. The purpose is in `WritePath.purposes` until the outcome is reported.
         case accept(purpose: SlotArray<PendingWrite.Purpose>.Index)
     }

@@ -12,15 +12,8 @@ package struct PendingRead {
         case trackedGet(RequestID)
         /// The read of a changed value for a stream of changes.
         case feed(UInt64)
-        /// A delete. It writes a tombstone after the read, and reports whether the key had a value.
-        case delete(RequestID, Consistency, retrying: Version?)
-        /// A change of expiry, which rewrites the value that was read.
-        indirect case expire(ExpiryChange)
-        /// A read at ALL, whose read repair brings an atomic change of expiry to every owner.
-        indirect case confirmExpiry(RequestID, WriteReceipt)
-        /// A SET that reads first, to preserve the key's expiry or to choose a version above the
-        /// stored one.
-        indirect case set(RequestID, Mutation, level: Consistency, keepsExpiry: Bool)
+        /// A delete that is a plain write. The read only tells whether the key had a value.
+        indirect case delete(ClientWrite)
         /// The read phase of a Paxos round that runs atomic commands on the key. If `rewrites`, the
         /// round stores the value under its ballot even if no command changes it.
         case atomic(rewrites: Bool)
@@ -33,9 +26,6 @@ package struct PendingRead {
         case watch(RequestID, earlier: HybridTimestamp)
         /// The read of one part of a large commit record, to recover its transaction.
         case commitPart(CommitRecord.ID)
-        /// A quorum read that copies a failed proposer's write to a majority by read repair, so
-        /// that the outcome of a forwarded command can be determined.
-        case outcomeRecovery(UInt64)
         /// The read of a chunk that a command needs, given by the collection's key and the chunk's
         /// name.
         case chunk(Key, [UInt8])
@@ -62,64 +52,13 @@ package struct PendingRead {
     var bytes = 0
 }
 
-/// A request to change a key's expiry. The value is read and then rewritten with a version
-/// immediately above the one read, so that any new value or delete wins over it.
-package struct ExpiryChange {
-    package let request: RequestID
-    package let expiration: Expiration
-    package let level: Consistency
-
-    package init(request: RequestID, expiration: Expiration, level: Consistency) {
-        (self.request, self.expiration, self.level) = (request, expiration, level)
-    }
-}
-
-/// The content of a write before it is assigned a version.
-package struct Mutation {
-    package var key: Key
-    var kind = RecordKind.value
-    package var expiry: WallTime?
-    /// A relative expiry, which overrides `expiry`. It counts from the version's timestamp, so that
-    /// every retry under that version produces an identical record (rule V2).
-    package var ttl: Duration?
-    package var contentType = ContentType.bytes
-    package var value: [UInt8] = []
-    package var versionChoice = VersionChoice.now
-    var admission = WriteAdmission.ordinary
-    /// The request, if the mutation rewrites a value with a new expiry.
-    var expiryChange: ExpiryChange?
-
-    package init(
-        key: Key, kind: RecordKind = RecordKind.value, expiry: WallTime? = nil,
-        ttl: Duration? = nil, contentType: ContentType = ContentType.bytes, value: [UInt8] = [],
-        versionChoice: VersionChoice = VersionChoice.now,
-        admission: WriteAdmission = WriteAdmission.ordinary, expiryChange: ExpiryChange? = nil
-    ) {
-        (self.key, self.kind, self.expiry) = (key, kind, expiry)
-        (self.ttl, self.contentType, self.value) = (ttl, contentType, value)
-        (self.versionChoice, self.admission, self.expiryChange) = (
-            versionChoice, admission, expiryChange
-        )
-    }
-
-    /// How the version of a write is chosen.
-    package enum VersionChoice: Hashable {
-        /// A new version from this node's clock.
-        case now
-        /// A new version from this node's clock, which should exceed the given result of a quorum
-        /// read.
-        case above(Version)
-        /// The version immediately above the given result of a quorum read, for rewriting the same
-        /// value.
-        case successorOf(Version)
-        /// The version of an earlier attempt that may have been applied (rule W4).
-        case reusing(Version)
-    }
-}
-
 extension PendingRead {
     /// The Paxos prepare message for this read; nil if the read has no ballot.
     var promise: PaxosPrepareMessage? { ballot.map(purpose.prepare(under:)) }
+
+    /// Whether the read waits for a promise to end. A round must fail instead, because the rewrite
+    /// that would end the promise is queued behind it.
+    var waitsForPromises: Bool { if case .atomic = purpose { false } else { ballot == nil } }
 }
 
 extension PendingRead.Purpose {

@@ -6,10 +6,7 @@ import GrepvineTransport
 package struct PendingWrite {
     /// The reason for a write, which determines how its outcome is handled.
     package enum Purpose {
-        case client(RequestID, existed: Bool)
-        /// A client's retry under the version of an earlier attempt that may have been applied
-        /// (rule W4).
-        case retry(RequestID, existed: Bool)
+        indirect case client(ClientWrite)
         case readRepair(ReadRepairID)
         /// The accept phase of the current Paxos round of this queue.
         case atomic(CommandQueue)
@@ -17,16 +14,25 @@ package struct PendingWrite {
         /// chunk's key and the round's ballot.
         case chunk(Key, Version)
         /// The write of one of a transaction's keys, or of its commit record.
-        case transaction(UInt64)
+        case transaction(UInt64, isCommitted: Bool)
         /// A write that completes a committed transaction on behalf of its failed coordinator.
         case transactionRecovery(CommitRecord.ID)
         /// The deletion of an obsolete commit record or chunk. The outcome is ignored.
         case cleanup
+
+        var kind: WriteCoordinator.Kind {
+            switch self {
+            case .client(let client): client.version == nil ? .new : .resent
+            case .readRepair: .resent
+            case .transaction(_, isCommitted: true), .transactionRecovery: .committed
+            case .atomic, .chunk, .transaction, .cleanup: .new
+            }
+        }
     }
 
     var coordinator: WriteCoordinator
-    /// The record in its storage encoding, with the version of the current attempt.
-    var record: [UInt8]
+    /// The record in its storage encoding.
+    let record: [UInt8]
     let partition: Partition
     /// The relative expiry, if one was requested. It counts from the version's timestamp.
     var ttl: Duration?
@@ -35,27 +41,21 @@ package struct PendingWrite {
     /// When the attempt was sent, for latency samples; nil after a retransmission.
     var startedAt: Instant?
     var hasReplied = false
-    /// Whether the version was assigned when the write began. False for read repairs and expiry
-    /// changes, whose timestamps are old.
-    var hasFreshVersion = true
     /// The Paxos ballot of the atomic command that issued the write. Promises made for this ballot
     /// do not block the write (rule C2).
     var ballot: Version?
     /// Whether a resend is scheduled, for example to replicas at which a promise blocks the write.
     var isResendScheduled = false
+    /// Number of resends that have been scheduled.
+    var resends = 0
     /// Whether a quorum read is in flight to determine the write's outcome.
     var isReadingOutcome = false
     /// The encoded replies to the forwarded commands that produced the record, for the replicas'
     /// `ReplyCache` (rule C6).
     var forwardedReplies: [UInt8] = []
-    /// The owners that get the write only after an earlier owner has accepted it. A forwarded
-    /// command may have been revoked before they became owners (rule C6).
-    var withheldFrom: [NodeID] = []
     var admission = WriteAdmission.ordinary
     /// The nodes on which a transaction has reserved the memory for this write.
     var reservedOn: [NodeID] = []
-    /// The request, if the write rewrites a value with a new expiry.
-    var expiryChange: ExpiryChange?
     /// The span of a traced read repair, which ends with the outcome.
     var span: OpenSpan?
 }
@@ -68,7 +68,7 @@ extension PendingWrite {
     /// Encodes the `write` message for a replica.
     func messageBody(_ admission: WriteAdmission) -> [UInt8] {
         var message = WriteMessage(expected: expected, ballot: ballot)
-        message.admission = admission
+        (message.admission, message.isWeak) = (admission, coordinator.isWeak)
         return message.encoded(with: record, replies: forwardedReplies)
     }
 
@@ -136,11 +136,10 @@ package struct PendingWrites {
     }
 
     /// The lowest timestamp of a new write that a replica may still lack; tombstone GC must stay
-    /// below it. Read repairs and expiry changes are excluded: they carry old timestamps, and if GC
-    /// has passed those, they are rejected or retried with a newer one.
+    /// below it. Read repairs are excluded: if GC has passed their timestamps, they are rejected.
     package var lowestTimestamp: HybridTimestamp? {
         var lowest: HybridTimestamp?
-        for write in table.values where write.hasFreshVersion {
+        for write in table.values where !write.isRepair {
             let timestamp = write.coordinator.version.clock
             lowest = min(lowest ?? timestamp, timestamp)
         }

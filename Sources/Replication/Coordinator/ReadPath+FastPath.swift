@@ -254,15 +254,15 @@ extension ReadPath {
         let buffered = read.value.flatMap { self.bufferedValues.take($0) }
         fastPath[index].value = nil
         guard read.quorumRead == nil else {
-            let hasValue = found != nil || buffered != nil
-            return finishQuorumRead(index, hasRemoteValue: hasValue, &context, &replica)
+            return finishQuorumRead(index, &context, &replica)
         }
         var found = found
         if read.isLocalOwner {
             let key = key(of: index)
             let record = replica.load(key, read.hash, &context)
             let reply = replica.fastReadReply(key, record, read.hash.partition, context)
-            guard let reply, reply.version == read.version, !replica.hasIntent(read.hash) else {
+            guard let reply, reply.version == read.version, !replica.promises.isLocked(read.hash)
+            else {
                 return fallBack(index, &context, &replica)
             }
             found = reply.state == .value ? record : nil

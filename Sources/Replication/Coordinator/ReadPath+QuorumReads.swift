@@ -1,7 +1,7 @@
 import GrepvineDistCore
 import GrepvineStorage
 
-/// The quorum reads of Paxos rounds, transactions and deletes (design decision 0090). They share
+/// The quorum reads of Paxos rounds and transactions. They share
 /// the fast path with GET, and restart on the general path under the same ballot.
 extension ReadPath {
     package mutating func read(
@@ -17,7 +17,7 @@ extension ReadPath {
         _ request: QuorumReadRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         read(
-            request.key, level: request.level, atLeast: request.atLeast, ballot: request.ballot,
+            request.key, level: .quorum, atLeast: request.atLeast, ballot: request.ballot,
             purpose: request.purpose, deadline: request.deadline, &context, &replica)
     }
 
@@ -29,8 +29,9 @@ extension ReadPath {
             request.localCopy?.queue.hash
             ?? replica.store.hash(of: key, partition: Slot(of: key.bytes).partition)
         let prepare = request.ballot.map(request.purpose.prepare(under:))
-        guard request.atLeast == .zero, mayBatch(request, key, hash, context, replica),
-            prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.hasIntent(hash),
+        guard request.atLeast == .zero, !request.isRetry,
+            mayBatch(request, key, hash, context, replica),
+            prepare.map({ !replica.mustWait($0, hash) }) ?? !replica.promises.isLocked(hash),
             begin(
                 key, hash, .quorum, .none, until: request.deadline, usesFastReply: false,
                 prepare: prepare.map { PrepareBatchMessage.Suffix($0) }, &context)
@@ -52,10 +53,6 @@ extension ReadPath {
     ) -> Bool {
         switch request.purpose {
         case .atomic: request.localCopy != nil
-        case .delete(_, _, let retrying): retrying == nil
-        case .set(_, let mutation, _, let keepsExpiry):
-            !keepsExpiry && !context.isOwner(of: hash.partition)
-                && mutation.value.count <= WritePath.maxFastPathValueSize
         // The general path limits the memory that large values take, and reports stable points.
         case .transaction(_, _, removalBound: nil):
             context.isOwner(of: hash.partition)
@@ -67,10 +64,8 @@ extension ReadPath {
 
     /// Reports a read for which enough other replicas have returned the same version. Falls back to
     /// the general path if the local replica disagrees.
-    ///
-    /// - Parameter hasRemoteValue: Whether another replica has sent a value.
     mutating func finishQuorumRead(
-        _ index: Int, hasRemoteValue: Bool, _ context: inout NodeContext,
+        _ index: Int, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
         let read = fastPath[index]
@@ -84,29 +79,11 @@ extension ReadPath {
             }
             return context.events.append(.localCopyConfirmed(queue))
         }
-        var hasValue = hasRemoteValue
-        if read.isLocalOwner {
-            let wantsValue = if case .delete = request.purpose { false } else { true }
-            guard request.ballot != nil || !replica.hasIntent(read.hash),
-                let local = replica.localCopy(
-                    of: request.key, read.hash, withValue: wantsValue, &context),
-                local.storedVersion == version
-            else { return readOnGeneralPath(request, &context, &replica) }
-            guard !wantsValue else {
-                return context.events.append(.readFinished(request.key, request.purpose, local))
-            }
-            if case .value = local { hasValue = true }
-        }
-        if case .set(let id, var mutation, let level, _) = request.purpose {
-            mutation.versionChoice = .above(version)
-            return context.events.append(
-                .mutate(
-                    mutation, level: level, .client(id, existed: true), deadline: request.deadline))
-        }
-        guard case .delete(let id, let level, _) = request.purpose else { return }
-        delete(
-            request.key, existed: hasValue, .above(version), level: level, id,
-            until: request.deadline, &context)
+        guard request.ballot != nil || !replica.promises.isLocked(read.hash),
+            let local = replica.localCopy(of: request.key, read.hash, &context),
+            local.storedVersion == version
+        else { return readOnGeneralPath(request, &context, &replica) }
+        context.events.append(.readFinished(request.key, request.purpose, local))
     }
 }
 
@@ -114,7 +91,7 @@ extension LocalReplica {
     /// Returns the outcome that a read of the key has if a quorum agrees with this replica; nil if
     /// this replica does not count towards a quorum.
     ///
-    /// - Parameter withValue: If false, the value of a returned record is left empty.
+    /// - Parameter withValue: If false, an empty string stands in for the value.
     mutating func localCopy(
         of key: Key, _ hash: KeyHash, withValue: Bool = true, _ context: inout NodeContext
     ) -> ReadCoordinator.Outcome? {
@@ -133,7 +110,8 @@ extension LocalReplica {
                 return .value(
                     Record(
                         key: key, version: reply.version, expiry: record.expiry,
-                        contentType: record.contentType, value: withValue ? Array(record.value) : []
+                        contentType: withValue ? record.contentType : .bytes,
+                        value: withValue ? Array(record.value) : []
                     ))
             }
         }

@@ -7,7 +7,7 @@ package struct ReadRepairID: Hashable {
     let owner: NodeID
     /// The Paxos ballot of the atomic command whose read found the record. The stale replica's
     /// promise to that ballot blocks other writes, but lets a repair that carries the ballot
-    /// through.
+    /// through. It is zero for a round without a ballot, whose repair must not wait either.
     var ballot: Version?
 }
 
@@ -35,7 +35,8 @@ extension ReadPath {
     private mutating func repair(
         _ owner: NodeID, with record: Record, for read: UInt64?, _ context: inout NodeContext
     ) {
-        let ballot = read.flatMap { generalPath[$0]?.ballot }
+        let pending = read.flatMap { generalPath[$0] }
+        let ballot = pending?.ballot ?? (pending?.waitsForPromises == false ? .zero : nil)
         let repair = ReadRepairID(version: record.version, owner: owner, ballot: ballot)
         let isInFlight = repairs[repair] != nil
         repairs[repair, default: []] += read.map { [$0] } ?? []
@@ -47,12 +48,12 @@ extension ReadPath {
                 PendingWrite(
                     coordinator: WriteCoordinator(
                         owners: [owner], level: .all, version: record.version,
-                        versionSource: .existing),
+                        kind: .resent),
                     record: record.encoded(), partition: Partition(of: record.key),
                     purpose: .readRepair(repair),
                     deadline: context.now.instant + context.timeouts.operation,
                     startedAt: context.now.instant,
-                    hasFreshVersion: false, ballot: ballot, admission: .repair, span: span)))
+                    ballot: ballot, admission: .repair, span: span)))
     }
 
     /// Handles the outcome of a read repair, and resumes the reads that were waiting for it.
@@ -89,12 +90,11 @@ extension ReadPath {
         // for anti-entropy, which is blocked by the promise that the rewrite is to end.
         case (.atomic(rewrites: true), .superseded(let newer)) where newer.isUpperBound:
             result = .held
-        // The replica takes the value only under a new ballot (design decision 0123).
+        // The replica takes the value only under a new ballot (C2).
         case (.atomic, .superseded(let newer)) where newer == read.ballot:
             generalPath[id]?.purpose = .atomic(rewrites: true)
             result = .held
         case (_, .superseded(let newer)) where newer == read.ballot:
-            context.events.append(.rewriteNeeded(read.key))
             result = .promised
         default: break
         }

@@ -1,23 +1,8 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// The reads with which clients' requests begin.
+/// Estimates of the memory that clients' reads take.
 extension ReadPath {
-    /// Reads the record that a set or delete will replace.
-    package mutating func read(
-        beforeWriting key: Key, level: Consistency, atLeast: Version?,
-        for purpose: PendingRead.Purpose, until end: Instant, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) {
-        guard level == .quorum else {
-            return read(
-                key, level: level, atLeast: atLeast, purpose: purpose, deadline: end, &context,
-                &replica)
-        }
-        let request = QuorumReadRequest(
-            key: key, ballot: nil, purpose: purpose, atLeast: atLeast ?? .zero, deadline: end)
-        read(request, &context, &replica)
-    }
 
     /// Estimates the size in bytes of the value that a read of the key will return. Other replicas
     /// may have a newer value, and the size is guessed for keys that this node does not own.

@@ -1,4 +1,6 @@
+import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineStorage
 import GrepvineTransport
 
 /// The component that coordinates reads. It requests the value from one replica and only versions
@@ -11,7 +13,7 @@ package struct ReadPath: ~Copyable {
     var spareBatch = ReplicaPrefetchBatch()
     /// Values returned by other replicas, held until enough replicas confirm their version.
     var bufferedValues = SlotArray<Entry>()
-    /// The fast-path reads of Paxos rounds, transactions and deletes.
+    /// The fast-path reads of Paxos rounds and transactions.
     var quorumReads = SlotArray<QuorumReadRequest>()
     /// The general-path reads in flight, by ID.
     package var generalPath: [UInt64: PendingRead] = [:]
@@ -82,16 +84,21 @@ package struct ReadPath: ~Copyable {
             guard let old = generalPath.removeValue(forKey: id) else { continue }
             bytesHeld -= old.bytes
             context.metrics.rebalance.reroutedRequests += 1
-            read(
-                old.key, level: old.coordinator.level, atLeast: old.coordinator.atLeast,
-                ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, &context,
-                &replica)
+            restart(old, &context, &replica)
         }
         for id in fastPath.ids(where: { changed.contains($0.hash.partition) }) {
             guard let index = fastPath.index(of: id) else { continue }
             context.metrics.rebalance.reroutedRequests += 1
             fallBack(index, &context, &replica)
         }
+    }
+
+    private mutating func restart(
+        _ old: PendingRead, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        read(
+            old.key, level: old.coordinator.level, atLeast: old.coordinator.atLeast,
+            ballot: old.ballot, purpose: old.purpose, deadline: old.deadline, &context, &replica)
     }
 
     mutating func sendRequests(
@@ -162,6 +169,9 @@ package struct ReadPath: ~Copyable {
             return fail(.refused(.conflict), of: id, from: context.id, &context, &replica)
         }
         var reply = key.bytes.withUnsafeBytes { replica.readReply($0, partition, context) }
+        if generalPath[id]?.ballot == nil, replica.promises.isLocked(replica.store.hash(of: key)) {
+            reply.markProvisional()
+        }
         if wantsValue, reply.state != .absent, reply.state != .evicted {
             reply.record = replica.loadRecord(key, partition, &context)
         }
@@ -183,13 +193,12 @@ package struct ReadPath: ~Copyable {
         // is hedged or resent if the replica is behind (rule M1).
         guard var reply else { return }
         if reply.isProvisional, let read = generalPath[id] {
-            if case .atomic = read.purpose {
+            if case .atomic = read.purpose, read.ballot != nil {
                 generalPath[id]?.purpose = .atomic(rewrites: true)
-                reply.isRecovering = false
-            } else if read.ballot != nil {
-                // Retries of a transaction would keep the promise from becoming overdue.
-                context.events.append(.rewriteNeeded(read.key))
+            } else if !read.coordinator.mayBeStale, !context.isSoleOwner {
+                return fail(.refused(.conflict), of: id, from: owner, &context, &replica)
             }
+            reply.isRecovering = false
         }
         if let startedAt = generalPath[id]?.startedAt {
             context.recordReply(from: owner, after: context.now.instant - startedAt)
@@ -295,74 +304,42 @@ package struct ReadPath: ~Copyable {
         _ read: PendingRead, with outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
+        var failure: Response?
+        if case .failed(let quorumFailure) = outcome {
+            // The key is still locked, and the replicas have already made the read wait.
+            if quorumFailure.code == .conflict, read.waitsForPromises, !read.isOverdue(context) {
+                return restart(read, &context, &replica)
+            }
+            failure = .failure(quorumFailure.failure(naming: { context.name(of: $0) }))
+        }
+        let hasValue = if case .value = outcome { true } else { false }
         switch read.purpose {
         case .transaction(_, _, let bound?)
         where outcome == .absent && read.coordinator.stablePoint > bound:
             let removed = ReadCoordinator.Outcome.evicted(.upperBound(read.coordinator.stablePoint))
             return context.events.append(.readFinished(read.key, read.purpose, removed))
-        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet, .feed:
+        case .atomic, .transaction, .commitPart, .chunk, .writeConflict, .trackedGet, .feed:
             return context.events.append(.readFinished(read.key, read.purpose, outcome))
-        case .confirmExpiry(let request, let receipt):
-            let owners = read.coordinator.owners.count
-            return context.reply(
-                receipt.response(confirmedBy: outcome, on: owners, context), to: request)
-        default: break
-        }
-        if case .failed(let quorumFailure) = outcome {
-            context.metrics.readFailures += 1
-            let response = Response.failure(quorumFailure.failure(naming: { context.name(of: $0) }))
-            if case .get(_, let others) = read.purpose {
-                for other in others { context.reply(response, to: other) }
-            }
-            if let request = read.purpose.request { context.reply(response, to: request) }
-            return
-        }
-        switch read.purpose {
         case .get(let request, let others):
-            let response = Response.entry(
-                context.entry(from: outcome, mayBeStale: read.coordinator.mayBeStale))
-            if case .value = outcome {
-                context.metrics.hits += UInt64(others.count)
-            } else {
-                context.metrics.misses += UInt64(others.count)
+            let isStale = read.coordinator.mayBeStale
+            for request in [request] + others {
+                context.reply(
+                    failure ?? .entry(context.entry(from: outcome, mayBeStale: isStale)),
+                    to: request)
             }
-            context.reply(response, to: request)
-            for other in others { context.reply(response, to: other) }
-        case .delete(let request, let level, let retrying):
-            var existed = false
-            if case .value = outcome { existed = true }
-            let choice = retrying.map(Mutation.VersionChoice.reusing)
-            delete(
-                read.key, existed: existed, choice ?? versionChoice(after: read, context),
-                level: level, request, until: read.deadline, &context)
         case .watch(let request, let earlier):
             let bound = max(earlier, read.coordinator.lowestStablePoint)
-            context.reply(.atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: request)
-        case .expire(let change): expire(read, outcome, change, &context, replica)
-        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet, .feed, .confirmExpiry:
-            break
-        case .set(let request, var mutation, let level, let keepsExpiry):
-            if keepsExpiry, case .value(let record) = outcome { mutation.expiry = record.expiry }
-            mutation.versionChoice = versionChoice(after: read, context)
-            context.events.append(
-                .mutate(
-                    mutation, level: level, .client(request, existed: true),
-                    deadline: read.deadline))
+            context.reply(
+                failure ?? .atomic(.ok, outcome.watchedVersion(removalBound: bound)), to: request)
+        case .delete(var client):
+            client.existed = hasValue
+            if let failure {
+                context.reply(failure, to: client.request)
+            } else {
+                // Even an absent key gets a tombstone, which shuts out writes that are in flight.
+                context.events.append(.mutate(Mutation(.delete, level: client.level), client))
+            }
         }
-    }
-}
-
-extension PendingRead.Purpose {
-    var request: RequestID? {
-        switch self {
-        case .get(let request, _), .delete(let request, _, _), .set(let request, _, _, _): request
-        case .watch(let request, _), .confirmExpiry(let request, _): request
-        case .expire(let change): change.request
-        case .atomic, .transaction, .commitPart, .outcomeRecovery, .chunk, .writeConflict,
-            .trackedGet, .feed:
-            nil
-        }
+        if failure != nil { context.metrics.readFailures += 1 }
     }
 }

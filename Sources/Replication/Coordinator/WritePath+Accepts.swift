@@ -1,8 +1,7 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// The writes that follow a quorum read: Paxos phase 2, the tombstones of deletes, and a SET by a
-/// node that is not an owner while an owner is down (design decisions 0090 and 0093).
+/// Paxos phase 2.
 extension WritePath {
     package mutating func write(
         _ request: AcceptRequest, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -13,7 +12,7 @@ extension WritePath {
         let owners = context.topology?.owners(of: partition) ?? []
         let coordinator = WriteCoordinator(
             owners: owners, rule: context.quorumRule(of: partition), level: request.level,
-            version: record.version, versionSource: .existing,
+            version: record.version, kind: request.purpose.kind,
             deferredLocal: request.isSingleRecord && owners.count > 1 ? context.id : nil)
         write(
             PendingWrite(
@@ -71,7 +70,6 @@ extension WritePath {
         let isDue = generalPath.update(id) { write in
             guard context.now.instant < write.deadline, write.coordinator.missing.contains(owner)
             else { return false }
-            write.coordinator.recordRetransmission()
             write.startedAt = nil
             return true
         }
@@ -96,58 +94,31 @@ extension WritePath {
         _ = fastPath[index].recordAck(from: local.preference)
     }
 
-    /// Starts a delete or SET that has read the key from a quorum on the fast path. Returns false,
-    /// without side effects, if it must take the general path.
-    mutating func begin(
-        _ mutation: Mutation, under version: Version, existed: Bool, _ id: RequestID,
-        until end: Instant, _ context: inout NodeContext, _ replica: borrowing LocalReplica
-    ) -> Bool {
-        guard mutation.admission == .ordinary, mutation.expiryChange == nil else { return false }
-        let record = Record(
-            key: mutation.key, version: version, kind: mutation.kind, expiry: mutation.expiry,
-            contentType: mutation.contentType, value: mutation.value)
-        let hasBegun = record.withSource(in: replica.store) {
-            begin($0, $1, id, ttl: mutation.ttl, until: end, usesFastReply: false, &context)
-        }
-        if hasBegun {
-            fastPath[fastPath.indices.upperBound - 1].role = .afterRead(existed: existed)
-        }
-        return hasBegun
-    }
-
     /// Reports that a fast-path write has reached its quorum.
     mutating func report(_ write: PendingFastWrite, _ context: inout NodeContext) {
-        let purpose = takePurpose(of: write)
-        if case .cleanup = purpose { return }
-        if case .atomic(let queue) = purpose { return context.events.append(.roundAccepted(queue)) }
-        guard case .client(let request, let existed) = purpose else {
+        guard case .accept(let index) = write.role else {
+            context.metrics.writes += 1
+            let receipt = WriteReceipt(
+                version: write.version, acks: write.requiredAcks, owners: write.owners)
+            return context.reply(.written(receipt), to: write.request)
+        }
+        switch purposes.take(index) {
+        case nil, .cleanup: break
+        case .atomic(let queue): context.events.append(.roundAccepted(queue))
+        case let purpose?:
             let outcome = WriteCoordinator.Outcome.written(write.version, acks: write.requiredAcks)
-            return context.events.append(.writeFinished(purpose, write.hash.partition, outcome))
-        }
-        context.metrics.writes += 1
-        let receipt = WriteReceipt(
-            version: write.version, acks: write.requiredAcks, owners: write.owners,
-            existed: existed)
-        context.reply(.written(receipt), to: request)
-    }
-
-    /// Returns the purpose of a write that is about to be reported or to leave the fast path.
-    mutating func takePurpose(of write: PendingFastWrite) -> PendingWrite.Purpose {
-        switch write.role {
-        case .set: .client(write.request, existed: true)
-        case .afterRead(let existed): .client(write.request, existed: existed)
-        case .accept(let index): (write.hasReplied ? nil : purposes.take(index)) ?? .cleanup
+            context.events.append(.writeFinished(purpose, write.hash.partition, outcome))
         }
     }
-}
 
-extension PendingFastWrite.Role {
-    var versionSource: WriteCoordinator.VersionSource {
-        switch self {
-        case .set: .localClock
-        case .afterRead: .aboveQuorum
-        case .accept: .existing
-        }
+    /// Returns the purpose of a write that is about to leave the fast path.
+    mutating func takePurpose(of write: PendingFastWrite, _ record: RecordView)
+        -> PendingWrite.Purpose
+    {
+        guard !write.hasReplied else { return .cleanup }
+        if case .accept(let index) = write.role { return purposes.take(index) ?? .cleanup }
+        return .client(
+            ClientWrite(write.request, Key(Array(record.key)), .quorum, until: write.deadline))
     }
 }
 
@@ -159,7 +130,6 @@ extension LocalReplica {
     ) -> WriteCoordinator.Reply {
         switch write.role {
         case .set: mergeOwn(record, write.hash, &context)
-        case .afterRead: merge(record, write.hash, expected: nil, ballot: nil, &context)
         case .accept:
             accept(record, write.hash, AcceptBatchMessage.Suffix(after: record).admission, &context)
         }

@@ -1,8 +1,7 @@
 package import GrepvineDistCore
 import GrepvineStorage
 
-/// Determines the outcome of an atomic command's write that another replica has rejected because it
-/// has a newer version.
+/// Determines the outcome of a write that a replica has rejected because it has a newer version.
 extension WritePath {
     /// Decides the outcome of a write for which another replica has reported a newer version,
     /// without waiting for unresponsive replicas. The local store decides if it can; otherwise a
@@ -13,7 +12,7 @@ extension WritePath {
         guard let write = generalPath[id], write.coordinator.needsQuorumRead else {
             return retireIfDone(id, &context, &replica)
         }
-        if let reply = localReply(to: write, context, replica) {
+        if let reply = localReply(to: write, context, &replica) {
             handleWriteReply(reply, of: id, from: context.id, &context, &replica)
         } else if !write.isReadingOutcome {
             _ = generalPath.update(id) { $0.isReadingOutcome = true }
@@ -28,13 +27,26 @@ extension WritePath {
     /// replicas accept it: an ack if read repair already stored it, or a rejection if it is now too
     /// old. Nil if the outcome is still open or the write is not deferred.
     private func localReply(
-        to write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+        to write: PendingWrite, _ context: borrowing NodeContext, _ replica: inout LocalReplica
     ) -> WriteCoordinator.Reply? {
         guard write.coordinator.isLocalWriteDeferred else { return nil }
-        let (stored, reply) = localState(write, context, replica)
-        if let reply { return reply }
-        let version = write.coordinator.version
-        if stored > version { return .superseded(stored) }
+        let (version, hash) = (write.coordinator.version, replica.store.hash(of: write.key))
+        let stored = replica.store.find(write.key)?.version ?? .zero
+        let wasStored = replica.wasStored(
+            version, in: write.partition, isFromThisBoot: true, context)
+        if stored == version || wasStored == true {
+            return replica.acknowledgement(of: version, hash)
+        }
+        // The proposer that holds the promise may write this value under its ballot.
+        let newest = max(stored, replica.promises.ballot(of: hash) ?? .zero)
+        if wasStored == nil, newest > version { return .supersededMayHaveHeld(newest) }
+        if stored > version {
+            // Under its promise, the write could still count as held and overwritten.
+            if write.ballot != nil {
+                replica.release(PromiseReleaseMessage(ballot: version, key: write.key), context)
+            }
+            return .superseded(stored)
+        }
         let horizon = replica.horizons.horizon(of: write.partition)
         return version.clock <= horizon ? .belowHorizon(horizon, wasNeverHeld: true) : nil
     }
@@ -49,10 +61,17 @@ extension WritePath {
         _ = generalPath.update(id) { $0.isReadingOutcome = false }
         // Store the newer record locally, so that a delayed read repair can no longer store this
         // write's version here.
-        if write.coordinator.isLocalWriteDeferred, case .value(let record) = outcome {
-            _ = replica.merge(record.encoded(), expected: nil, &context)
+        let current: Record? =
+            switch outcome {
+            case .value(let record): record
+            case .tombstone(let version): .tombstone(write.key, version)
+            default: nil
+            }
+        if write.coordinator.isLocalWriteDeferred, let current {
+            _ = replica.merge(
+                current.encoded(), expected: current.version, admission: .repair, &context)
         }
-        if let reply = localReply(to: write, context, replica) {
+        if let reply = localReply(to: write, context, &replica) {
             handleWriteReply(reply, of: id, from: context.id, &context, &replica)
             return
         }
@@ -62,44 +81,10 @@ extension WritePath {
         if let step, step != .wait { return proceed(id, step, &context, &replica) }
         // The local replica replies at once, and a read can fail at once. Only the timer may start
         // the next read, or the two would alternate without end.
-        _ = generalPath.update(id) {
-            $0.coordinator.recordRetransmission()
-            $0.isReadingOutcome = true
-        }
+        _ = generalPath.update(id) { $0.isReadingOutcome = true }
         send(id, to: write.coordinator.recovering, isFirst: false, &context, &replica)
         _ = generalPath.update(id) { $0.isReadingOutcome = false }
-        scheduleResend(id, after: .milliseconds(50), &context)
+        scheduleResend(id, &context)
     }
 
-    /// Looks in the local store for a write that this node has put off storing until other replicas
-    /// accept it, since a read repair may have stored it anyway.
-    ///
-    /// - Returns: The stored version, and the local replica's reply if it held or may have held the
-    ///   write's version. The reply is nil if it never did.
-    func localState(
-        _ write: PendingWrite, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
-    ) -> (stored: Version, reply: WriteCoordinator.Reply?) {
-        let version = write.coordinator.version
-        let (stored, promised) = write.key.bytes.withUnsafeBytes { bytes in
-            let hash = replica.store.hash(of: bytes, partition: write.partition)
-            return (
-                replica.store.find(bytes, hash)?.version ?? .zero,
-                replica.promises.ballot(of: hash) ?? .zero
-            )
-        }
-        // The proposer that holds the promise may write this value under its ballot.
-        let newest = max(stored, promised)
-        guard newest > .zero else { return (.zero, nil) }
-        if stored == version { return (stored, .accepted) }
-        // A version's origin identifies the node that assigned it. This node's Paxos ballots differ
-        // from its other versions in the origin's lowest bit, so ignore that bit.
-        let isLocalOrigin = version.origin | 1 == context.clock.origin | 1
-        switch replica.wasStored(
-            version, in: write.partition, isFromThisBoot: isLocalOrigin, context)
-        {
-        case true?: return (stored, .accepted)
-        case nil where newest > version: return (stored, .supersededMayHaveHeld(newest))
-        default: return (stored, nil)
-        }
-    }
 }

@@ -84,14 +84,14 @@ extension WritePath {
         let others = isLocalOwner ? owners - 1 : owners
         guard others > 0,
             let skipped = skippedOwners(
-                of: hash.partition, others: others, followsRead: source.version != .zero, context)
+                of: hash.partition, others: others, isAccept: accept != nil, context)
         else { return false }
         var source = source
         if source.version == .zero { source.version = context.clock.next(at: context.now.wall) }
         if ttl != nil {
             source = RecordWriter.Source(
                 key: source.key, version: source.version, kind: source.kind,
-                expiry: expiry(ttl, of: source.version, hasFreshVersion: true, context),
+                expiry: expiry(ttl, of: source.version, context),
                 contentType: source.contentType, partition: source.partition, value: source.value)
         }
         let id = fastPath.nextID
@@ -128,10 +128,10 @@ extension WritePath {
     ///
     /// - Parameters:
     ///   - others: The number of the partition's owners, without this node.
-    ///   - followsRead: Whether the write's version was chosen after a quorum read.
+    ///   - isAccept: Whether the write is phase 2 of Paxos.
     @inline(__always)
     private func skippedOwners(
-        of partition: Partition, others: Int, followsRead: Bool,
+        of partition: Partition, others: Int, isAccept: Bool,
         _ context: borrowing NodeContext
     ) -> UInt16? {
         var skipped: UInt16 = 0
@@ -143,9 +143,9 @@ extension WritePath {
             skipped |= 1 << UInt16(owner.preference)
         }
         guard skipped != 0 else { return 0 }
-        // A coordinator that is not an owner must first read the stored version (rule W2).
+        // A coordinator that is not an owner must run a SET as a round (rule W7).
         let owners = context.routes.ownerCount(of: partition)
-        return (others < owners || followsRead)
+        return (others < owners || isAccept)
             && owners - skipped.nonzeroBitCount >= Consistency.quorum.required(of: owners)
             ? skipped : nil
     }
@@ -240,15 +240,16 @@ extension WritePath {
         let owners = context.topology?.owners(of: write.hash.partition) ?? []
         let holders = owners.indices.filter { write.isHeld(by: $0) }.map { owners[$0] }
         let defersLocalWrite = write.isLocalOwner && isLocalWriteDeferred && !write.hasReplied
+        let record = RecordView(start: fastPath.start(of: index))
+        let purpose = takePurpose(of: write, record)
         let coordinator = WriteCoordinator(
             owners: owners, level: .quorum, version: write.version,
-            versionSource: write.role.versionSource, holders: holders,
+            kind: purpose.kind, holders: holders,
             unreachable: owners.indices.filter(write.wasSkipped).map { owners[$0] },
             deferredLocal: defersLocalWrite ? context.id : nil, isFinished: write.hasReplied)
-        let record = RecordView(start: fastPath.start(of: index))
         var pending = PendingWrite(
             coordinator: coordinator, record: Array(record.encoded),
-            partition: write.hash.partition, ttl: write.ttl, purpose: takePurpose(of: write),
+            partition: write.hash.partition, ttl: write.ttl, purpose: purpose,
             deadline: write.deadline, startedAt: write.startedAt)
         pending.hasReplied = write.hasReplied
         if case .accept = write.role {

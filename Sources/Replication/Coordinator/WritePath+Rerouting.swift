@@ -30,21 +30,6 @@ extension WritePath {
         }
     }
 
-    /// Sends a rerouted write to its new owners, now that an earlier owner has accepted it.
-    mutating func sendToWithheldOwners(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
-    ) {
-        guard generalPath[id]?.withheldFrom.isEmpty == false,
-            let owners = generalPath.update(
-                id,
-                { write in
-                    defer { write.withheldFrom = [] }
-                    return write.withheldFrom.filter(write.coordinator.owners.contains)
-                })
-        else { return }
-        send(id, to: owners, isFirst: false, &context, &replica)
-    }
-
     /// Restarts a write under a new attempt ID, so that replies from the old epoch are ignored.
     private mutating func restart(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -52,20 +37,6 @@ extension WritePath {
         guard var write = generalPath.remove(id) else { return }
         let owners = context.topology?.owners(of: write.partition) ?? []
         let local = context.localQuorum(of: write.partition, at: write.coordinator.level)
-        if !write.forwardedReplies.isEmpty,
-            write.coordinator.holders.allSatisfy({ $0 == context.id })
-        {
-            // The forwarding node may have revoked its command at the other earlier owners, so the
-            // record must not take effect without one of them (rule C6).
-            if owners == [context.id], write.coordinator.isLocalWriteDeferred,
-                case (let stored, let reply) = localState(write, context, replica),
-                reply != .accepted
-            {
-                let isDefinite = reply == nil && stored < write.coordinator.version
-                return finish(write, with: .conflict(stored, isDefinite: isDefinite), &context)
-            }
-            write.withheldFrom += owners.filter { !write.coordinator.owners.contains($0) }
-        }
         write.coordinator.reroute(
             to: owners, rule: context.quorumRule(of: write.partition), local: local)
         (write.startedAt, write.isResendScheduled, write.isReadingOutcome) = (nil, false, false)

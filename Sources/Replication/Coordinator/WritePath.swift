@@ -1,3 +1,4 @@
+package import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineStorage
 
@@ -31,97 +32,64 @@ package struct WritePath: ~Copyable {
         generalPath.releaseSpareCapacity()
     }
 
-    /// Assigns a version to a mutation and starts the write.
+    /// Starts a set or delete as a plain write.
     package mutating func write(
-        _ mutation: Mutation, level: Consistency, purpose: PendingWrite.Purpose, deadline: Instant,
-        _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ mutation: Mutation, for client: ClientWrite, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
-        let isSoleOwner = context.isSoleOwner
-        if let atomic = AtomicExpiryChange(ifTooOld: mutation, isSoleOwner: isSoleOwner, replica) {
-            return context.events.append(.changeExpiry(atomic, deadline: deadline))
+        let (partition, level) = (Partition(of: client.key), client.level)
+        let version = client.version ?? context.clock.next(at: context.now.wall)
+        var record = Record.tombstone(client.key, version)
+        var ttl: Duration?
+        if case .set(let value, let type) = mutation.change {
+            record = Record(key: client.key, version: version, contentType: type, value: value)
+            if case .after(let time) = mutation.expiration { ttl = time }
+            record.expiry = expiry(ttl, of: version, context)
+            if case .at(let time) = mutation.expiration { record.expiry = time }
         }
-        let partition = Partition(of: mutation.key)
-        let (version, versionSource) = chooseVersion(
-            mutation.versionChoice, partition, &context, replica)
-        if case .above = mutation.versionChoice, level == .quorum, versionSource == .aboveQuorum,
-            case .client(let request, let existed) = purpose,
-            begin(
-                mutation, under: version, existed: existed, request, until: deadline, &context,
-                replica)
-        {
-            return
-        }
-        let owners = context.topology?.owners(of: partition) ?? []
-        var hasFreshVersion = true
-        if case .successorOf = mutation.versionChoice { hasFreshVersion = false }
-        let record = Record(
-            key: mutation.key, version: version, kind: mutation.kind,
-            expiry: expiry(mutation.ttl, of: version, hasFreshVersion: hasFreshVersion, context)
-                ?? mutation.expiry,
-            contentType: mutation.contentType, value: mutation.value
-        ).encoded()
         // The local write is deferred until other replicas have accepted. Exceptions: a reused
         // version may be stored here already, and if one acknowledgement is enough, the local
         // replica may be the only one to accept in time.
+        let owners = context.topology?.owners(of: partition) ?? []
         let local = context.localQuorum(of: partition, at: level)
+        let purpose = PendingWrite.Purpose.client(client)
         let defersLocalWrite =
-            versionSource != .existing && level != .one && local?.size != 1 && owners.count > 1
+            purpose.kind == .new && level != .one && local?.size != 1 && owners.count > 1
         var coordinator = WriteCoordinator(
             owners: owners, rule: context.quorumRule(of: partition), level: level, local: local,
-            version: version, versionSource: versionSource,
-            deferredLocal: defersLocalWrite ? context.id : nil)
-        if versionSource == .existing { coordinator.includePreviousEpoch() }
+            version: version, kind: purpose.kind, deferredLocal: defersLocalWrite ? context.id : nil
+        )
+        if purpose.kind == .resent { coordinator.includePreviousEpoch() }
         write(
             PendingWrite(
-                coordinator: coordinator, record: record, partition: partition,
-                ttl: hasFreshVersion ? mutation.ttl : nil, purpose: purpose, deadline: deadline,
-                startedAt: context.now.instant, hasFreshVersion: hasFreshVersion,
-                admission: mutation.admission, expiryChange: mutation.expiryChange),
+                coordinator: coordinator, record: record.encoded(), partition: partition, ttl: ttl,
+                purpose: purpose, deadline: client.deadline, startedAt: context.now.instant),
             &context, &replica)
     }
 
-    private mutating func chooseVersion(
-        _ choice: Mutation.VersionChoice, _ partition: Partition, _ context: inout NodeContext,
-        _ replica: borrowing LocalReplica
-    ) -> (Version, WriteCoordinator.VersionSource) {
-        switch choice {
-        case .now: return (context.clock.next(at: context.now.wall), .localClock)
-        case .reusing(let version): return (version, .existing)
-        case .above(let seen):
-            // The new version normally exceeds `seen`, the version that a quorum read returned. It
-            // does not if `seen` came from a clock so far ahead that this node's clock refused to
-            // advance to it (rule V3).
-            let version = context.clock.next(at: context.now.wall)
-            return (version, version > seen ? .aboveQuorum : .localClock)
-        // With eviction enabled, a version just above the one read could be rejected as no newer
-        // than an evicted record. Take one from the clock; only a sole owner gets here.
-        case .successorOf(let seen) where replica.isAffectedByEviction(context):
-            return self.chooseVersion(.above(seen), partition, &context, replica)
-        case .successorOf(let seen):
-            // Only a sole owner gets here with a version below the horizon.
-            let horizon = Version.upperBound(replica.horizons.horizon(of: partition))
-            return (max(seen, horizon).successor(salt: salt(&context)), .aboveQuorum)
-        }
-    }
-
     /// Converts a TTL to an expiry time. The TTL counts from the version's timestamp, so that a
-    /// retry under the same version writes an identical record (rule V2). It counts from now if the
-    /// timestamp does not reflect the current time: a rewritten record keeps its old timestamp, and
-    /// another node's clock may be ahead.
-    func expiry(
-        _ ttl: Duration?, of version: Version, hasFreshVersion: Bool,
-        _ context: borrowing NodeContext
-    ) -> WallTime? {
+    /// retry under the same version writes an identical record (rule V2). It counts from now if
+    /// another node's clock has pushed the timestamp far ahead.
+    func expiry(_ ttl: Duration?, of version: Version, _ context: borrowing NodeContext)
+        -> WallTime?
+    {
         let timestamp = version.clock.wall
-        let isTimestampCurrent =
-            hasFreshVersion && timestamp - context.now.wall <= VersionClock.tolerance
+        let isTimestampCurrent = timestamp - context.now.wall <= VersionClock.tolerance
         return ttl.map { (isTimestampCurrent ? timestamp : context.now.wall) + $0 }
     }
 
-    /// Returns a cluster-wide unique tie-breaker, so that two writes that each choose the version
-    /// immediately above the same stored version get different versions.
-    private func salt(_ context: inout NodeContext) -> UInt64 {
-        FastHash.fold(context.clock.origin, context.nextID() | 1 << 63)
+    /// Reports the outcome of a write to the client or component that requested it.
+    func finish(
+        _ write: PendingWrite, with outcome: WriteCoordinator.Outcome, _ context: inout NodeContext
+    ) {
+        if case .failed(let failure) = outcome { write.span?.end(failure.code) }
+        write.span?.end()
+        switch write.purpose {
+        case .client(let client): client.finish(write, with: outcome, &context)
+        case .readRepair, .atomic, .chunk, .transaction, .transactionRecovery:
+            context.events.append(.writeFinished(write.purpose, write.partition, outcome))
+        case .cleanup: break
+        }
     }
 
     /// Starts a write whose record already has its version. Fails immediately if too few replicas
@@ -157,8 +125,6 @@ package struct WritePath: ~Copyable {
             write.span == nil
             ? context.enter(callerOf: CallID(.write, id)) : context.enter(write.span)
         defer { context.enter(outer) }
-        let owners =
-            write.withheldFrom.isEmpty ? owners : owners.filter { !write.withheldFrom.contains($0) }
         var body: (bytes: [UInt8], admission: WriteAdmission?) = ([], nil)
         var replies: [(NodeID, WriteCoordinator.Reply)] = []
         for owner in owners where owner != context.id {
@@ -170,9 +136,14 @@ package struct WritePath: ~Copyable {
                 && context.send(.write, id, body.bytes, to: owner, deadline: write.deadline)
             // A failed retransmission proves nothing, because an earlier copy may have arrived.
             if !isSent, isFirst { replies.append((owner, .unreachable)) }
+            if isSent, !isFirst {
+                generalPath.update(id) { $0.coordinator.recordRetransmission(to: owner) }
+            }
         }
         if owners.contains(context.id), !write.coordinator.isLocalWriteDeferred {
-            let reply = replica.merge(write, &context)
+            let wasBlocked = !isFirst && write.coordinator.promised.contains(context.id)
+            let reply =
+                wasBlocked ? replica.mergeOwn(write, &context) : replica.merge(write, &context)
             replies.append((context.id, reply))
         }
         for (owner, reply) in replies {
@@ -202,27 +173,35 @@ package struct WritePath: ~Copyable {
             // blocks it. The promise belongs to a later command, which may itself be waiting for
             // this one.
             let step = write.coordinator.receive(
-                reply, from: owner, attempt: write.coordinator.version)
-            guard reply == .promised, write.isRepair, write.ballot != nil else { return step }
+                reply, from: owner)
+            guard reply.awaitsPromise, write.isRepair, write.ballot != nil else { return step }
             return write.coordinator.fail(.conflict)
         }
         guard let step else { return false }
-        if reply == .promised, step == .wait { scheduleResend(id, &context) }
+        if reply.awaitsPromise, step == .wait { scheduleResend(id, &context) }
         if step == .wait {
             resolveConflict(id, &context, &replica)
         } else {
             proceed(id, step, &context, &replica)
         }
-        if reply == .accepted, owner != context.id { sendToWithheldOwners(id, &context, &replica) }
         return true
     }
 
-    mutating func scheduleResend(
-        _ id: UInt64, after delay: Duration = .milliseconds(5), _ context: inout NodeContext
-    ) {
-        guard generalPath[id]?.isResendScheduled == false else { return }
-        _ = generalPath.update(id) { $0.isResendScheduled = true }
-        context.schedule(.writeRetry(id), after: delay)
+    /// Schedules the resend of a blocked write, with a backoff that starts at one round trip.
+    ///
+    /// Promises that end without a write could block it forever, so a write that stays blocked asks
+    /// for a fence, after which it has either taken effect or lost. Below QUORUM it first outwaits
+    /// the promise, since the fence needs a majority.
+    mutating func scheduleResend(_ id: UInt64, _ context: inout NodeContext) {
+        guard let write = generalPath[id], !write.isResendScheduled else { return }
+        generalPath.update(id) { ($0.isResendScheduled, $0.resends) = (true, write.resends + 1) }
+        let delay = context.nearestRoundTrip * (1 << min(write.resends, 8))
+        context.schedule(.writeRetry(id), after: min(delay, context.timeouts.retry / 8))
+        guard !write.hasReplied, write.purpose.kind != .committed,
+            write.resends % 20 == (write.coordinator.isWeak ? 19 : 3)
+        else { return }
+        context.metrics.fences += 1
+        context.execute(.fence(below: write.coordinator.version), on: write.key)
     }
 
     /// Resends a write to the replicas at which a promise blocked it, and checks again for a
@@ -233,10 +212,7 @@ package struct WritePath: ~Copyable {
         let owners = generalPath.update(id) { write in
             write.isResendScheduled = false
             let owners = write.coordinator.promised
-            if !owners.isEmpty {
-                write.startedAt = nil
-                write.coordinator.recordRetransmission()
-            }
+            if !owners.isEmpty { write.startedAt = nil }
             return owners
         }
         guard let owners else { return }
@@ -252,13 +228,9 @@ package struct WritePath: ~Copyable {
         case .wait: break
         case .storeLocally:
             guard let write = generalPath[id] else { break }
-            let reply =
-                write.coordinator.versionSource == .localClock
-                ? replica.mergeOwn(write.record, &context)
-                : replica.merge(write, &context)
+            let reply = replica.mergeOwn(write, &context)
             handleWriteReply(reply, of: id, from: context.id, &context, &replica)
             return
-        case .retry(let above): retryWithNewVersion(id, above: above, &context, &replica)
         case .finish(let outcome):
             guard let write = generalPath[id], !write.hasReplied else { break }
             _ = generalPath.update(id) { $0.hasReplied = true }
@@ -283,58 +255,6 @@ package struct WritePath: ~Copyable {
         }
     }
 
-    /// Retries a write with a version above `blockingVersion`, when no read can have returned its
-    /// first version (rule W2). The retry gets a new attempt ID, so late replies to the first
-    /// attempt are ignored.
-    private mutating func retryWithNewVersion(
-        _ id: UInt64, above blockingVersion: Version, _ context: inout NodeContext,
-        _ replica: inout LocalReplica
-    ) {
-        var blockingVersion = blockingVersion
-        if let write = generalPath[id], write.coordinator.isLocalWriteDeferred {
-            let (stored, reply) = localState(write, context, replica)
-            if let reply, let step = generalPath.update(id, { $0.coordinator.cancelRetry(reply) }) {
-                return proceed(id, step, &context, &replica)
-            }
-            blockingVersion = max(blockingVersion, stored)
-        }
-        guard var write = generalPath.remove(id) else { return }
-        context.metrics.timestampRetries += 1
-        // Under a higher version, the old value would replace the write that has blocked it.
-        if let change = write.expiryChange {
-            let atomic = AtomicExpiryChange(
-                change: change, key: write.key, seen: write.coordinator.version)
-            return context.events.append(.changeExpiry(atomic, deadline: write.deadline))
-        }
-        let next: Version?
-        if write.coordinator.versionSource == .aboveQuorum {
-            // Choose a version just above the one that blocked the write (the tombstone purge
-            // horizon), so that any later write still wins.
-            next = blockingVersion.successor(salt: salt(&context))
-        } else {
-            next = context.clock.next(above: blockingVersion, at: context.now.wall)
-        }
-        guard let next, next > write.coordinator.version else {
-            // Fail the write: the version that it must exceed is further ahead than this node's
-            // clock may advance (rule V3).
-            let step = write.coordinator.fail()
-            if case .finish(let outcome) = step { finish(write, with: outcome, &context) }
-            return
-        }
-        // A version chosen just above an old one has an old timestamp. Counting the TTL from it
-        // would expire the value early, so the expiry is not recomputed.
-        let ttl = write.coordinator.versionSource == .aboveQuorum ? nil : write.ttl
-        let expiry = expiry(ttl, of: next, hasFreshVersion: true, context)
-        Record.setVersion(&write.record, next, expiry: expiry)
-        write.coordinator.startAttempt(version: next)
-        write.startedAt = context.now.instant
-        write.isResendScheduled = false
-        let attempt = context.nextID()
-        generalPath.insert(write, attempt)
-        context.timers.add(.write(attempt), due: context.now.instant + context.timeouts.retry)
-        send(attempt, to: write.coordinator.owners, isFirst: true, &context, &replica)
-    }
-
     /// Handles a write's retry timer: resends the record to the replicas that have not acknowledged
     /// it, which is idempotent. At the deadline, the write fails and is retired.
     package mutating func handleTimer(
@@ -349,10 +269,7 @@ package struct WritePath: ~Copyable {
         }
         let interval = context.timeouts.retry
         context.timers.add(.write(id), due: min(write.deadline, context.now.instant + interval))
-        _ = generalPath.update(id) {
-            $0.coordinator.recordRetransmission()
-            $0.startedAt = nil
-        }
+        _ = generalPath.update(id) { $0.startedAt = nil }
         let overloaded = write.coordinator.overloadedOwners
         let missing = write.coordinator.missing.filter { !overloaded.contains($0) }
         for owner in missing where !write.coordinator.hasReply(from: owner) {

@@ -82,7 +82,7 @@ extension NodeContext {
             peer.outbox.compressor = compresses(to: id) ? peers.compressor : nil
             return peer
         }
-        rebuildRoutes()
+        if before.map(\.id) != ids { rebuildRoutes() }
         for member in gossip.members { peers.recordBootEpoch(member.bootEpoch, of: member.id) }
         let after = peers.all.map { PeerEndpoint(id: $0.id, address: $0.address) }
         if before != after { effects.append(.peers(after)) }

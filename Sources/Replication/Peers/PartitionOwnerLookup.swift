@@ -36,11 +36,11 @@ package struct PartitionOwnerLookup {
         let successor = ids.firstIndex { $0 > own } ?? 0
         var owners = Array(repeating: Owner(packed: (-1, 0)), count: width * Partition.count)
         var (owned, preferred) = (PartitionSet(), PartitionSet())
-        func rotation(_ member: UInt16) -> Int { (Int(member) + ids.count - successor) % ids.count }
+        let rotation = ids.indices.map { ($0 + ids.count - successor) % ids.count }
         for partition in Partition.all {
             let members = topology.ownerIndexes(of: partition)
             for (rank, member) in members.enumerated() {
-                let position = members.count { rotation($0) < rotation(member) }
+                let position = members.count { rotation[Int($0)] < rotation[Int(member)] }
                 owners[Int(partition.number) * width + position] = Owner(
                     packed: (positions[Int(member)], UInt16(rank)))
                 guard ids[Int(member)] == own else { continue }

@@ -58,8 +58,6 @@ package enum PeerMessageKind: UInt8, CaseIterable {
     case prepare = 69
     case prepareRejected = 70
     case promiseRelease = 71
-    /// Forwards an atomic command to the proposer for its key, which returns the client's reply.
-    case forward = 72
     case forwardReply = 73
     /// FLUSHALL: deletes all records up to a timestamp.
     case flush = 74

@@ -10,7 +10,11 @@ enum MetadataRecord: Hashable {
     /// A Paxos promise: the replica accepts no version of the key below the ballot until the atomic
     /// command or transaction ends (rule C2).
     case promise(Version, Key, transaction: CommitRecord.ID?)
-    /// Recovery has stored a record below the key's promise (design decision 0144).
+    /// The proposer has released its promise without a write.
+    case released(Version, Key)
+    /// A write has ended the key's promises up to this ballot. Logged only for a locked key.
+    case fulfilled(Version, Key)
+    /// The key must be rewritten before it is read (rule C2).
     case provisional(Key)
     /// Values were evicted, so repair must not restore older versions from other owners (rule E1).
     case evictions
@@ -46,6 +50,10 @@ enum MetadataRecord: Hashable {
                 bytes.write(transaction.packed)
                 bytes.write(transaction.ballot)
             }
+            bytes.write(raw: key.bytes)
+        case .released(let ballot, let key), .fulfilled(let ballot, let key):
+            if case .released = self { bytes.write(11 as UInt8) } else { bytes.write(12 as UInt8) }
+            bytes.write(ballot)
             bytes.write(raw: key.bytes)
         case .provisional(let key):
             bytes.write(10 as UInt8)
@@ -121,6 +129,11 @@ enum MetadataRecord: Hashable {
         case 10:
             guard let key = reader.readRestOfKey() else { return nil }
             self = .provisional(key)
+        case 11, 12:
+            guard let ballot = reader.readVersion(), let key = reader.readRestOfKey() else {
+                return nil
+            }
+            self = bytes[0] == 11 ? .released(ballot, key) : .fulfilled(ballot, key)
         default: return nil
         }
     }

@@ -139,15 +139,14 @@ extension PersistenceState {
         case .promise(let ballot, let key, let transaction):
             // The version history must not deny a write that this proposer may have taken over.
             context.clock.advance(ballot.clock)
-            let hash = key.bytes.withUnsafeBytes {
-                store.hash(of: $0, partition: Partition(of: key))
-            }
-            let stored = key.bytes.withUnsafeBytes { store.find($0, hash)?.version }
-            guard isIntact, stored ?? .zero < ballot else { return }
-            promises.restore(ballot, key, hash, for: transaction, now: context.now.instant)
-        case .provisional(let key):
-            promises.markProvisional(
-                key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) })
+            let stored = store.find(key)?.version ?? .zero
+            guard isIntact, stored < ballot || transaction != nil && !stored.isReadModifyWrite
+            else { return }
+            promises.restore(
+                ballot, key, store.hash(of: key), for: transaction, now: context.now.instant)
+        case .released(let ballot, let key): promises.release(ballot, of: store.hash(of: key))
+        case .fulfilled(let ballot, let key): promises.end(upTo: ballot, of: store.hash(of: key))
+        case .provisional(let key): promises.markProvisional(store.hash(of: key))
         case .clock(let latest): context.clock.advance(latest)
         case .progress(let marker, let member):
             let isOwn = member == context.id

@@ -17,7 +17,7 @@ package struct DeferredRead {
     let blockedBy: Version
 }
 
-/// The reads that wait for a key's promise to end (design decision 0064).
+/// The reads that wait for a key's promise to end.
 ///
 /// A plain read waits for a transaction, so that a client that has seen one of its writes sees the
 /// others. Prepares wait in ballot order, which serves the transactions of all nodes in turn.
@@ -73,11 +73,6 @@ package struct DeferredReads {
 }
 
 extension LocalReplica {
-    /// Whether a transaction holds the key's promise, so that a plain read must wait.
-    @inline(__always)
-    func hasIntent(_ hash: KeyHash) -> Bool {
-        !promises.isEmpty && promises.transaction(of: hash) != nil
-    }
 
     /// Queues a read or prepare that must wait for the key's promise to end. Returns false if the
     /// caller must answer it now.
@@ -91,7 +86,7 @@ extension LocalReplica {
         if let prepare {
             guard mustWait(prepare, hash) else { return false }
         } else {
-            guard hasIntent(hash) else { return false }
+            guard promises.isLocked(hash) else { return false }
         }
         let read = DeferredRead(
             key: Key(Array(key)), prepare: prepare, wantsValue: wantsValue, sender: sender,
@@ -125,7 +120,7 @@ extension LocalReplica {
             _ = context.send(PrepareRejectedMessage(), request, to: sender)
             return
         }
-        let reply = replicaRead(key, wantsValue: wantsValue, &context)
+        let reply = replicaRead(key, wantsValue: wantsValue, isPrepare: prepare != nil, &context)
         _ = context.send(.readReply, request, reply.body, to: sender)
     }
 
@@ -163,7 +158,7 @@ extension LocalReplica {
     }
 
     /// Removes the reads that have waited too long. This breaks deadlocks between transactions, and
-    /// happens before the senders would suspect this node.
+    /// happens before the senders would suspect this node. A plain read is then sent again.
     package mutating func takeOverdueReads(_ context: borrowing NodeContext) -> [DeferredRead] {
         guard !deferredReads.isEmpty else { return [] }
         let maxWait = min(context.timeouts.retry / 4, .milliseconds(125))

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 
 /// The flushes for which a replica has reported its clock but has not yet received the limit. The
 /// replica makes no Paxos promise meanwhile, because a ballot above the limit could read flushed
-/// data and write it back (design decision 0064).
+/// data and write it back.
 package struct FlushFences {
     private struct Fence {
         let coordinator: NodeID

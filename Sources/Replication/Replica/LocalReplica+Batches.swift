@@ -60,13 +60,11 @@ extension LocalReplica {
                 _ = context.send(ReadReplyMessage(nil), id, to: peer)
                 continue
             }
+            let state = appendBatchedReply(
+                id, key, hash, wantsValue: wantingValues, timestamp: context.clock.latest,
+                to: outbox, &context)
+            guard state == nil else { continue }
             // An individual reply moves the read to the general path, where it can wait.
-            if !hasIntent(hash) {
-                let state = appendBatchedReply(
-                    id, key, hash, wantsValue: wantingValues, timestamp: context.clock.latest,
-                    to: outbox, &context)
-                guard state == nil else { continue }
-            }
             let reply =
                 context.isOwner(of: hash.partition) ? readReply(key, hash.partition, context) : nil
             _ = context.send(ReadReplyMessage(reply), id, to: peer)
@@ -81,7 +79,7 @@ extension LocalReplica {
         _ id: UInt64, _ key: UnsafeRawBufferPointer, _ hash: KeyHash, wantsValue: Bool,
         timestamp: HybridTimestamp, to outbox: Outbox, _ context: inout NodeContext
     ) -> ReplicaReadReply.State? {
-        guard context.isOwner(of: hash.partition) else { return nil }
+        guard context.isOwner(of: hash.partition), !promises.isLocked(hash) else { return nil }
         // Avoid loading or decompressing a value that is too large for a batched reply.
         if wantsValue, store.hasColdValues || store.hasLargeCompressedValues,
             store.find(key, hash)?.valueLength ?? 0 > ReadPath.maxFastPathValueSize

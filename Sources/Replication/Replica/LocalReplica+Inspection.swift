@@ -5,8 +5,7 @@ import GrepvineStorage
 extension LocalReplica {
     /// The ballot that this replica has promised for the key, if any.
     package func promisedBallot(for key: Key) -> Version? {
-        let hash = key.bytes.withUnsafeBytes { store.hash(of: $0, partition: Partition(of: key)) }
-        return promises.ballot(of: hash)
+        promises.ballot(of: store.hash(of: key))
     }
 
     /// Whether this replica would tell a coordinator that it never held this version of the key.

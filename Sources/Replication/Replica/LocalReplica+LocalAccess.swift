@@ -20,7 +20,7 @@ extension LocalReplica {
         guard Key.isValid(key),
             canReadLocally(partition, level ?? context.configuration.readConsistency, context)
         else { return .needsCoordinator }
-        if hasIntent(hash) || promises.hasProvisionalKeys(in: partition),
+        if promises.isLocked(hash),
             level ?? context.configuration.readConsistency != .one
         {
             return .needsCoordinator
@@ -143,7 +143,7 @@ extension LocalReplica {
         _ context: inout NodeContext
     ) -> LocalWrite {
         guard context.isUnreplicated(partition), context.isOwner(of: partition),
-            partitions.countsForQuorum(partition),
+            partitions.countsForQuorum(partition), !promises.isLocked(hash),
             context.time.canAssignVersions, value.count <= WritePath.maxFastPathValueSize
         else { return .needsCoordinator }
         let source = RecordWriter.Source(

@@ -16,17 +16,18 @@ extension LocalReplica {
         default: return reply
         }
         guard partitions.countsForQuorum(record.partition),
+            record.clock > partitions.recoveredAt,
             hasHistory(at: record.clock, in: record.partition, context),
-            promises.isKnownUnpromised(above: record.version, of: hash)
+            !promises.mayHaveSkipped(record.version, of: hash)
         else { return reply }
         recordSuperseded(record.version)
-        return .accepted
+        return acknowledgement(of: record.version, hash)
     }
 
     /// Validates and merges an encoded record, with the same checks as for a write from a peer.
     mutating func merge(
         _ record: [UInt8], expected: Version?, ballot: Version? = nil,
-        admission: WriteAdmission = .ordinary, _ context: inout NodeContext
+        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         var record = record
         if context.configuration.plantedBug == .equalVersionDifferentBytes {
@@ -42,7 +43,7 @@ extension LocalReplica {
             }
             return merge(
                 view, store.hash(of: view), expected: expected, ballot: ballot,
-                admission: admission, &context)
+                admission: admission, isWeak: isWeak, &context)
         }
     }
 
@@ -52,7 +53,7 @@ extension LocalReplica {
     {
         merge(
             write.record, expected: write.expected, ballot: write.ballot,
-            admission: write.admission(on: context.id), &context)
+            admission: write.admission(on: context.id), isWeak: write.coordinator.isWeak, &context)
     }
 
     /// Planted bug: flips a bit in the byte before the value's last newline, if there is one.
@@ -73,11 +74,14 @@ extension LocalReplica {
         return resolveOwnWrite(reply, record, hash, context)
     }
 
-    mutating func mergeOwn(_ record: [UInt8], _ context: inout NodeContext)
+    mutating func mergeOwn(_ write: PendingWrite, _ context: inout NodeContext)
         -> WriteCoordinator.Reply
     {
-        let reply = merge(record, expected: nil, &context)
-        return record.withUnsafeBytes { bytes in
+        let reply = merge(write, &context)
+        guard write.ballot == nil, write.coordinator.kind == .new, !write.hasReplied else {
+            return reply
+        }
+        return write.record.withUnsafeBytes { bytes in
             let view = RecordView(start: bytes.baseAddress!)
             return resolveOwnWrite(reply, view, store.hash(of: view), context)
         }
@@ -118,7 +122,7 @@ extension LocalReplica {
         where context.now.instant < partitions.recoveryWritesDeadline
             && !record.version.isReadModifyWrite:
             .supersededMayHaveHeld(newer)
-        case true?: .accepted
+        case true?: acknowledgement(of: record.version, store.hash(of: record))
         case false?: .superseded(newer)
         // The store's history does not show whether it ever held this version. In a one-node
         // cluster it cannot have, because no other node could have sent it the write.

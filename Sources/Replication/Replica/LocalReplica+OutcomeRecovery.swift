@@ -15,7 +15,6 @@ extension LocalReplica {
         else {
             return .unknown
         }
-        replyCache.revoke(id, now: context.now.instant)
         let cached = replyCache.reply(to: id)
         guard let version = max(cached?.version ?? .zero, message.version ?? .zero).nonZero else {
             let isKnown =
@@ -36,39 +35,10 @@ extension LocalReplica {
     func hasAccepted(
         _ version: Version, on key: Key, _ partition: Partition, _ context: borrowing NodeContext
     ) -> Bool? {
-        let stored = key.bytes.withUnsafeBytes { bytes in
-            store.find(bytes, store.hash(of: bytes, partition: partition))?.version
-        }
-        return stored == version && version >= promises.provisionalLimit
+        store.find(key)?.version == version && version >= promises.provisionalLimit
             ? true : wasStored(version, in: partition, context)
     }
 
-    /// Caches the replies to forwarded atomic commands, which a proposer sends along with the
-    /// record that they produced. Returns a rejection of the record if a forwarding node has
-    /// revoked one of the commands, and so may execute it again, unless the record is known to have
-    /// been stored here already.
-    mutating func cacheReplies(
-        _ replies: UnsafeRawBufferPointer, of record: RecordView, _ context: borrowing NodeContext
-    ) -> WriteCoordinator.Reply? {
-        guard !replies.isEmpty else { return nil }
-        if replyCache.isAnyRevoked(in: replies), mayAcknowledge(record) {
-            switch wasStored(record.version, in: record.partition, context) {
-            case true?: break
-            case false?: return .refused(.conflict)
-            case nil: return .supersededMayHaveHeld(record.version.successor(salt: 0))
-            }
-        }
-        replyCache.store(replies, of: record.version, now: context.now.instant)
-        return nil
-    }
-
-    /// Whether `merge` could acknowledge a record for the first time. That includes an older record
-    /// under an open promise, which counts as applied and then overwritten.
-    private func mayAcknowledge(_ record: RecordView) -> Bool {
-        let hash = store.hash(of: record)
-        return store.find(record.key, hash)?.version ?? .zero < record.version
-            || promises.ballot(of: hash) == record.version
-    }
 }
 
 extension Version {

@@ -35,19 +35,47 @@ extension LocalReplica {
         return recordPromise(promise, on: key, hash, context)
     }
 
-    /// Returns the reply to a write that this replica has stored.
+    /// Returns the reply to a write whose version this replica holds or has held.
     @inline(__always)
-    func acknowledgement(of record: RecordView, _ hash: KeyHash) -> WriteCoordinator.Reply {
-        partitions.countsForQuorum(hash.partition)
-            && !promises.isProvisional(record.version, of: hash)
-            ? .accepted : .acceptedWhileRecovering
+    func acknowledgement(of version: Version, _ hash: KeyHash) -> WriteCoordinator.Reply {
+        guard partitions.countsForQuorum(hash.partition) else { return .acceptedWhileRecovering }
+        guard !promises.isEmpty else { return .accepted }
+        if version < promises.provisionalLimit, promises.isProvisional(version, of: hash) {
+            return .acceptedWhileRecovering
+        }
+        return promises.hasIntent(below: version, of: hash) ? .acceptedWhileLocked : .accepted
+    }
+
+    /// Whether a new plain write waits for a round, which such writes could otherwise starve. The
+    /// wait is short, so that a write does not depend on the proposer (rule C3).
+    func holdsBack(
+        _ record: RecordView, _ hash: KeyHash, isWeak: Bool, _ context: borrowing NodeContext
+    ) -> Bool {
+        !record.version.isReadModifyWrite
+            && promises.holdsBackWrites(
+                to: hash, isWeak: isWeak, after: context.now.instant - context.timeouts.retry)
+            && store.find(record.key, hash)?.version ?? .zero < record.version
+    }
+
+    /// Releases a ballot's promise on all replicas, because its proposer will not write under it.
+    ///
+    /// - Parameter willRetry: Whether plain writes should go on waiting for the next ballot.
+    mutating func releaseEverywhere(
+        _ ballot: Version?, on key: Key, willRetry: Bool = false, _ context: inout NodeContext
+    ) {
+        guard let ballot else { return }
+        let message = PromiseReleaseMessage(ballot: ballot, key: key, willRetry: willRetry)
+        for owner in context.topology?.owners(of: Partition(of: key)) ?? []
+        where owner != context.id {
+            _ = context.send(message, context.nextID(), to: owner)
+        }
+        release(message, context)
     }
 
     /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
     ///
     /// A proposer's read repair passes its own promise, but not one that it has preempted. The
-    /// reply then names the proposer's ballot, under which it must write the value instead (design
-    /// decision 0123).
+    /// reply then names the proposer's ballot, under which it must write the value instead (C2).
     func promiseRejection(
         _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
     ) -> WriteCoordinator.Reply? {

@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineStorage
 import GrepvineTransport
 
-/// Batched frames, which carry the prepares or accepts of many Paxos rounds (design decision 0090).
+/// Batched frames, which carry the prepares or accepts of many Paxos rounds.
 extension LocalReplica {
     /// Serves a batch of prepares. The versions of the promised keys are returned in one batch. Any
     /// other item gets an empty `readReply`, after which the proposer repeats it on the general
@@ -144,7 +144,7 @@ extension LocalReplica {
         guard context.clock.observe(record.clock, at: context.now.wall) else {
             return .refused(.clockSkew)
         }
-        if let rejection = cacheReplies(replies, of: record, context) { return rejection }
+        replyCache.store(replies, of: record.version, now: context.now.instant)
         return merge(
             record, hash, expected: nil, ballot: record.version, admission: admission, &context)
     }

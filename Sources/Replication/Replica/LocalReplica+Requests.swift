@@ -27,24 +27,25 @@ extension LocalReplica {
         guard context.clock.observe(record.version.clock, at: context.now.wall) else {
             return .refused(.clockSkew)
         }
-        if let rejection = cacheReplies(WriteMessage.replies(in: body), of: record, context) {
-            return rejection
-        }
+        replyCache.store(
+            WriteMessage.replies(in: body), of: record.version, now: context.now.instant)
         return merge(
             record, store.hash(of: record), expected: message.expected, ballot: message.ballot,
-            admission: message.admission, &context)
+            admission: message.admission, isWeak: message.isWeak, &context)
     }
 
     /// Serves a replica read. Returns the encoded reply body and the reply itself, which is nil if
     /// this node does not own the key.
     mutating func replicaRead(
-        _ key: UnsafeRawBufferPointer, wantsValue: Bool, _ context: inout NodeContext
+        _ key: UnsafeRawBufferPointer, wantsValue: Bool, isPrepare: Bool = false,
+        _ context: inout NodeContext
     ) -> (body: [UInt8], reply: ReplicaReadReply?) {
         let partition = Slot(of: key.bytes).partition
         guard context.isOwner(of: partition) else { return (ReadReplyMessage(nil).encoded(), nil) }
         let hash = store.hash(of: key, partition: partition)
         let record = wantsValue ? load(key, hash, &context) : store.read(key, hash)
-        let reply = readReply(key, record, partition, context)
+        var reply = readReply(key, record, partition, context)
+        if !isPrepare, promises.isLocked(hash) { reply.markProvisional() }
         guard wantsValue, let record, reply.isStoredRecord else {
             return (ReadReplyMessage(reply).encoded(), reply)
         }
@@ -60,6 +61,19 @@ extension LocalReplica {
     }
 
     package func readReply(
+        _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
+        _ context: borrowing NodeContext
+    ) -> ReplicaReadReply {
+        var reply = storedState(key, record, partition, context)
+        if promises.hasProvisionalKeys,
+            promises.isProvisional(reply.version, of: store.hash(of: key, partition: partition))
+        {
+            reply.markProvisional()
+        }
+        return reply
+    }
+
+    private func storedState(
         _ key: UnsafeRawBufferPointer, _ record: RecordView?, _ partition: Partition,
         _ context: borrowing NodeContext
     ) -> ReplicaReadReply {
@@ -85,12 +99,7 @@ extension LocalReplica {
         let state: ReplicaReadReply.State =
             record.kind == .tombstone
             ? .tombstone : record.isExpired(at: context.now.wall) ? .expired : .value
-        var reply = ReplicaReadReply(version: record.version, state: state)
-        reply.isProvisional =
-            !isRecovering && promises.hasProvisionalKeys
-            && promises.isProvisional(record.version, of: store.hash(of: key, partition: partition))
-        reply.isRecovering = isRecovering || reply.isProvisional
-        return reply
+        return ReplicaReadReply(version: record.version, state: state, isRecovering: isRecovering)
     }
 
     /// Fast-path variant of `readReply`. Returns nil if the reply needs more than a version: the

@@ -24,6 +24,7 @@ package struct LocalReplica: ~Copyable {
     package var deferredReads = DeferredReads()
     package var partitions = PartitionStates()
     package var moves = LocalMoves()
+    package var pinnedChunks = PinnedCollectionChunks()
     /// Replies to forwarded atomic commands, saved so that the forwarding node can obtain them if
     /// the proposer fails (rule C6).
     package var replyCache: ReplyCache
@@ -48,7 +49,7 @@ extension LocalReplica {
     /// or a Paxos promise on the key blocks it.
     mutating func merge(
         _ record: RecordView, _ hash: KeyHash, expected: Version?, ballot: Version?,
-        admission: WriteAdmission = .ordinary, _ context: inout NodeContext
+        admission: WriteAdmission = .ordinary, isWeak: Bool = false, _ context: inout NodeContext
     ) -> WriteCoordinator.Reply {
         guard context.isOwner(of: hash.partition) else { return .notOwner(epoch: context.epoch) }
         if horizons.rejects(record.clock, in: hash.partition), !mayPassHorizon(record, hash),
@@ -56,10 +57,20 @@ extension LocalReplica {
         {
             return belowHorizonReply(record, hash, expected: expected, &context)
         }
-        let promise = promises.isEmpty ? nil : promises.ballot(of: hash)
-        if let promise, let reply = promiseRejection(record, hash, promising: promise, to: ballot) {
-            if reply != .promised { store.recordUncertain(record.version) }
-            return reply
+        var promise: Version?
+        if !promises.isIdle {
+            promise = promises.ballot(of: hash)
+            if let promise,
+                let reply = promiseRejection(record, hash, promising: promise, to: ballot)
+            {
+                if reply != .promised { store.recordUncertain(record.version) }
+                return reply
+            }
+            if ballot == nil, expected == nil, holdsBack(record, hash, isWeak: isWeak, context) {
+                return .promised
+            }
+            if promise != nil { recordStore(of: record, hash) }
+            if ballot == record.version { promises.endRetry(on: hash) }
         }
         if withheld.isActive, withhold(record, hash, context) { return .acceptedWhileRecovering }
         switch store.merge(record, hash: hash, ifNotAbove: expected, admission: admission) {
@@ -71,19 +82,14 @@ extension LocalReplica {
             // command's write, however that arrives. The later command did not see the promised
             // one, whose write must therefore not be acknowledged afterwards as applied and
             // overwritten.
-            if let promise,
-                promise == record.version || ballot == record.version
-                    || promise < record.version && record.version.isReadModifyWrite
-            {
-                promises.end(upTo: record.version, of: hash)
-            }
-            return acknowledgement(of: record, hash)
+            if promise != nil { endPromises(by: record, hash) }
+            return acknowledgement(of: record.version, hash)
         // Only newer writes have arrived since the atomic command's read, so its write counts as
         // applied and then overwritten.
         case .superseded where promise == record.version:
-            promises.end(upTo: record.version, of: hash)
+            endPromises(by: record, hash)
             store.recordSuperseded(record.version)
-            return acknowledgement(of: record, hash)
+            return acknowledgement(of: record.version, hash)
         case .conflictingValue:
             reportVersionReuse(record, &context)
             return .refused(.badRequest)
@@ -91,6 +97,8 @@ extension LocalReplica {
         // need this write, not even later as a hint.
         case .evicted(let limit): return belowLimitReply(record, upTo: limit, context)
         case .superseded(let version):
+            // A preempted ballot must not get its promise back after this rejection.
+            if promise != nil { endPromises(by: record, hash) }
             return context.configuration.plantedBug == .countSupersededAsAck
                 ? .accepted : supersededReply(record, by: version, context)
         case .overloaded:
@@ -116,12 +124,11 @@ extension LocalReplica {
             return
         }
         if withheld.isActive, withhold(record, hash, context) { return }
+        if !promises.isEmpty { recordStore(of: record, hash) }
         switch store.merge(record, hash: hash, isCopy: true, admission: admission) {
         case .accepted:
             merged.accepted += 1
-            if !promises.isEmpty, record.version.isReadModifyWrite {
-                promises.end(upTo: record.version, of: hash)
-            }
+            if !promises.isEmpty { endPromises(by: record, hash) }
         case .overloaded: (merged.isComplete, merged.isFull) = (false, true)
         case .conflictingValue: reportVersionReuse(record, &context)
         case .evicted:
@@ -236,7 +243,8 @@ extension LocalReplica {
         // room for the promises on commit records.
         let bytes = promises.checkpointBytes + key.bytes.count + (transaction == nil ? 0 : 64 << 10)
         guard
-            store.segmentLog?.reserveCheckpointSpace(promiseBytes: bytes) != false
+            context.isSoleOwner
+                || store.segmentLog?.reserveCheckpointSpace(promiseBytes: bytes) != false
                 || promises.ballot(of: hash) != nil
         else { return false }
         guard promises.grant(ballot, key, hash, for: transaction, now: context.now.instant) else {
@@ -257,15 +265,42 @@ extension LocalReplica {
         return persistence.append(.provisional(key), to: &store)
     }
 
-    package mutating func releasePromise(_ ballot: Version, on key: Key, _ partition: Partition) {
-        let hash = key.bytes.withUnsafeBytes { store.hash(of: $0, partition: partition) }
-        promises.release(ballot, of: hash)
+    private mutating func recordStore(of record: RecordView, _ hash: KeyHash) {
+        let stored = store.find(record.key, hash)?.version ?? .zero
+        promises.recordStore(of: record.version, replacing: stored, hash)
+    }
+
+    /// Ends the promises up to the ballot of a record that this replica holds or has moved past.
+    /// A plain write ends none.
+    private mutating func endPromises(by record: RecordView, _ hash: KeyHash) {
+        guard record.version.isReadModifyWrite else { return }
+        // After a restart, the stored version shows that a round has ended. An intent can outlast
+        // it.
+        if isPersistent, promises.isLocked(hash) {
+            _ = persistence.append(.fulfilled(record.version, Key(Array(record.key))), to: &store)
+        }
+        promises.end(upTo: record.version, of: hash)
+    }
+
+    /// Releases a promise. If the log is full, a restart revives it until it is overdue.
+    package mutating func release(
+        _ message: PromiseReleaseMessage, _ context: borrowing NodeContext
+    ) {
+        let (ballot, hash) = (message.ballot, store.hash(of: message.key))
+        if promises.release(ballot, of: hash), !context.isSoleOwner {
+            _ = persistence.append(.released(ballot, message.key), to: &store)
+        }
+        if message.willRetry {
+            promises.beginRetry(on: hash, now: context.now.instant)
+        } else {
+            promises.endRetry(on: hash)
+        }
         deferredReads.removePrepare(ballot, of: hash)
     }
 
     mutating func endPromises(in partitions: PartitionSet) { promises.endAll(in: partitions) }
 
-    package mutating func takeFreedKey() -> KeyHash? { promises.freed.popLast() }
+    package mutating func takeFreedKey() -> KeyHash? { promises.takeFreedKey() }
 
     /// Turns the key locks (intents) of a transaction whose outcome is known into ordinary Paxos
     /// promises, which are then resolved as abandoned.

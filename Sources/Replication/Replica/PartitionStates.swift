@@ -13,6 +13,8 @@ package struct PartitionStates {
     private var isolatedSince: Instant?
     /// The latest time at which a write that this replica accepted during recovery can be resent.
     var recoveryWritesDeadline = Instant.start
+    /// The clock when a recovery last ended. An earlier version can be below a recovered record.
+    var recoveredAt = HybridTimestamp(rawValue: 0)
 
     func state(ofOwned partition: Partition) -> PartitionState {
         let hasMissedWrites = missed.contains(partition)

@@ -1,17 +1,25 @@
+package import GrepvineDataTypes
 package import GrepvineDistCore
 
 /// Checks that a write passes before it starts.
 extension NodeContext {
-    /// Whether a SET must first read the stored version, to choose a higher one: above level ONE,
-    /// if this node is not an owner and an owner is unreachable. A SET may retry with a higher
-    /// version only if no read can have seen its first attempt, and an unreachable owner cannot
-    /// confirm that (rule W2).
-    package func needsReadBeforeWrite(_ key: Key, _ level: Consistency) -> Bool {
+    /// Whether a mutation runs as a Paxos round rather than as a plain write (rule W7).
+    package func needsRound(_ mutation: Mutation, on key: Key) -> Bool {
+        guard mutation.isBlind else { return true }
         let partition = Partition(of: key)
-        guard level != .one, !isOwner(of: partition), let topology else {
-            return false
-        }
-        return !topology.owners(of: partition).allSatisfy { isReachable($0) }
+        guard !isSoleOwner, mutation.level != .one,
+            localQuorum(of: partition, at: mutation.level) == nil
+        else { return false }
+        // With an owner down, only a coordinator that stores last can prove that a SET has lost.
+        return mutation.change == .delete
+            || !isOwner(of: partition) && unavailability(of: partition, at: .all) != nil
+    }
+
+    /// The failure of a request at QUORUM or ALL, if too few of the owners are reachable.
+    func unavailability(of partition: Partition, at level: Consistency) -> QuorumFailure? {
+        QuorumFailure.ifUnavailable(
+            owners: topology?.owners(of: partition) ?? [], rule: quorumRule(of: partition),
+            level: level, isLive: { isReachable($0) })
     }
 
     package mutating func validate(_ value: [UInt8], _ type: ContentType, _ id: RequestID) -> Bool {
@@ -64,7 +72,9 @@ extension NodeContext {
     ) -> Bool {
         let pending = reads.count + writes.count + atomicCommands.count
         let read = reads.bytesHeld + replies.pendingBytes(hasEffects: !effects.isEmpty)
-        let written = writes.generalPath.awaitedBytes + writes.fastPath.bytes + replies.order.bytes
+        let written =
+            writes.generalPath.awaitedBytes + writes.fastPath.bytes + replies.order.bytes
+            + atomicCommands.forwardedBytes
         return pending < limits.maxPendingOperations / 2 && read < limits.maxPendingBytes / 4
             && written < limits.maxPeerOutputBytes / 2
     }

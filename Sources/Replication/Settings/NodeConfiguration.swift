@@ -157,7 +157,7 @@ public struct NodeConfiguration: Sendable {
         /// An atomic command whose proposer failed is run again, even if it was already applied
         /// (violates C6).
         case repeatedCommands
-        /// A transaction writes its keys without a commit record (violates design decision 0037).
+        /// A transaction writes its keys without a commit record (violates atomicity).
         case partialTransactions
         /// Replies are sent before the records that they depend on are written to disk (violates
         /// D1).
@@ -167,7 +167,7 @@ public struct NodeConfiguration: Sendable {
         /// A single node writes the keys of a transaction one by one (violates design decision
         /// 0061).
         case unbatchedTransactions
-        /// MSET and DEL write their keys separately (violates design decision 0064).
+        /// MSET and DEL write their keys separately (violates atomicity).
         case separateWrites
         /// FLUSHDB and transactions list the keys on one owner of each partition (violates C8).
         case singleOwnerListings

@@ -94,7 +94,6 @@ extension ClusterFormation {
             // (rule V3), but there was none if this boot formed or joined the cluster.
             if isFirst, isFirstBoot {
                 replica.startHistory(after: HybridTimestamp(rawValue: 0))
-                replica.replyCache.lostRevocations = nil
             } else if replica.partitions.hasTopology {
                 // This node was the only member until now, so it has seen every write.
                 replica.startHistory(after: context.clock.latest)

@@ -46,7 +46,7 @@ struct ReceiverCounts {
     }
 }
 
-extension AtomicCommandCoordinator {
+extension TransactionCoordinator {
     /// Polls for the subscribers of the transaction's messages. Returns false if nothing is left to
     /// count; otherwise the transaction is evaluated again when the counts have arrived.
     mutating func startCountingReceivers(for id: UInt64, _ context: inout NodeContext) -> Bool {

@@ -1,7 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 
-/// The coordinator's state for a transaction in progress (design decision 0037). The transaction
+/// The coordinator's state for a transaction in progress. The transaction
 /// reads its keys under intents, which are Paxos promises that cannot be preempted, and then writes
 /// all of its changes or none.
 package struct RunningTransaction {
@@ -63,6 +63,8 @@ package struct RunningTransaction {
     /// The ID of the transaction's commit record, assigned when the transaction first takes Paxos
     /// ballots to lock its keys.
     var commit: CommitRecord.ID?
+    /// When the attempt asked for its first intent.
+    var lockedAt = Instant.start
     /// The records that the transaction writes.
     var records: [Record] = []
     var chunks = TransactionChunkState()
@@ -131,14 +133,6 @@ package struct RunningTransaction {
     var isLarge: Bool {
         let bytes = max(bytesRead, earlierBytesRead)
         return max(weight, ballots.count + bytes >> 10, chunks.added.count * 16) > 256
-    }
-
-    /// How far the transaction's ballots are ahead of the wall clock. A replica rejects a ballot if
-    /// it has stored a later plain write, so without a lead, a stream of such writes on any of the
-    /// keys would starve the transaction. The limit is a small part of the tolerated clock skew.
-    func ballotLead(roundTrip: Duration) -> Duration {
-        guard conflicts >= 2 else { return .zero }
-        return Backoff(from: roundTrip, to: .milliseconds(50)).delay(doublings: conflicts)
     }
 
     /// Whether a commit record is stored, so that all records will be written whatever happens.

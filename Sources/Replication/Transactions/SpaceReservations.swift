@@ -16,8 +16,8 @@ package struct ReplicaSpace: Equatable {
     }
 }
 
-/// A coordinator's account of the space that its transactions may use on each node (design decision
-/// 0064). A replica accepts a reserved write even if it has become full since.
+/// A coordinator's account of the space that its transactions may use on each node.
+/// A replica accepts a reserved write even if it has become full since.
 struct SpaceReservations {
     private struct Account {
         /// The node's latest report, less what transactions have written since.

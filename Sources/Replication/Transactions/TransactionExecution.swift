@@ -36,7 +36,7 @@ struct TransactionExecution {
     }
 }
 
-extension AtomicCommandCoordinator {
+extension TransactionCoordinator {
     /// Executes a transaction on a working copy of `values`.
     mutating func execute(
         _ run: RunningTransaction, on values: [Key: StoredValue?], _ context: inout NodeContext,
@@ -47,7 +47,7 @@ extension AtomicCommandCoordinator {
             values, listings: transaction.listings, database: transaction.database,
             isReadOnly: transaction.isReadOnly,
             AtomicCommand.Context(
-                now: context.now.wall, microseconds: microseconds(at: context.now.wall),
+                now: context.now.wall, microseconds: context.nextMicroseconds(),
                 maxValueSize: context.clusterMaxValueSize,
                 maxReplySize: context.limits.maxReplySize))
         working.permissions = transaction.permissions

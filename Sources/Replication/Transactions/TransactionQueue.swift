@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The order in which the transactions of one node start (design decision 0064). Transactions that
+/// The order in which the transactions of one node start. Transactions that
 /// declare a common key run one after another in order of arrival, so that they never conflict.
 /// The total size of the running transactions is bounded too.
 package struct TransactionQueue {

@@ -4,8 +4,9 @@ import GrepvineReplication
 /// Chooses the steps of one run from a seed.
 ///
 /// A run uses only a few kinds of operation and of fault, so that they meet often (swarm testing,
-/// Groce et al., 2012). Links have very different speeds, which change now and then, so that a
-/// frame can stay in flight while whole operations pass it.
+/// Groce et al., 2012). In half of the runs, links keep their order and have very different
+/// speeds. The others follow the frames of one request for a while and then turn to another, so
+/// that an operation can stop at any step while whole operations pass it.
 struct RandomScheduler {
     /// A schedule without steps.
     private(set) var settings = Schedule()
@@ -15,12 +16,18 @@ struct RandomScheduler {
     private var remainingOperations = 10
     private var remainingSteps = 250
     private var concurrency = 0
+    private var followsRequests = false
     /// The odds of each link to deliver the next frame.
-    private var speeds: [Int] = []
+    private var speeds: [Link: Int] = [:]
     /// The faults of this run, each with the number of steps in which it occurs about once.
     private var faults: [(fault: Fault, rarity: Int)] = []
 
-    private enum Fault { case drop, reorder, wait, timeout, reconnect, crash, move }
+    private enum Fault { case drop, wait, timeout, reconnect, crash, move }
+
+    private static let families: [[KeyOperation.Kind]] = [
+        [.set], [.delete, .delete, .delete, .expire, .persist, .keep],
+        [.append, .append, .append, .pop, .mget, .mset, .multi, .watch],
+    ]
 
     init(seed: UInt64, kinds allowed: [KeyOperation.Kind]) {
         random = SeededGenerator(seed: seed)
@@ -28,21 +35,24 @@ struct RandomScheduler {
         settings.replicas = random.oneIn(12) ? 2 : 3
         let options: [(Schedule.Option, Int)] = [
             (.disks, 8), (.skew, 3), (.unbatched, 6), (.repair, 12), (.contention, 50), (.idle, 50),
+            (.outage, 20),
         ]
         for (option, rarity) in options where random.oneIn(rarity) {
             settings.options.insert(option)
         }
-        // Plain writes beside the other kinds are the hard part of the protocol.
-        if allowed.contains(.set), !random.oneIn(4) { kinds = [.set] }
-        for _ in 0..<random.pick([2, 2, 3, 4]) { kinds.append(random.pick(allowed)) }
+        // Operations that take different paths are the hard part, so most runs have one of each.
+        for family in Self.families + [allowed] where !random.oneIn(family == allowed ? 2 : 6) {
+            kinds += family.filter(allowed.contains).shuffled(using: &random).prefix(1)
+        }
+        if kinds.isEmpty { kinds = allowed }
         if kinds.contains(.pop) { kinds.append(.push) }
         if !Set(kinds).isDisjoint(with: [.mget, .mset, .multi, .watch]) { keys = [0, 0, 1] }
-        concurrency = random.pick([2, 3, 3, 4, 6])
-        let crashRuns = settings.options.contains(.disks) ? 1 : 40
+        (concurrency, followsRequests) = (random.pick([2, 2, 3, 3, 5]), random.oneIn(2))
+        let crashRuns = settings.options.contains(.disks) ? 1 : 100
         let odds: [(Fault, runs: Int, steps: Int)] = [
-            (.drop, 4, 15), (.reorder, 4, 5), (.wait, 2, 12), (.timeout, 5, 30),
+            (.drop, 4, 15), (.wait, 2, 12), (.timeout, 5, 30),
             (.reconnect, 8, 30),
-            (.crash, crashRuns, 40), (.move, 8, 8),
+            (.crash, crashRuns, 40), (.move, 16, 8),
         ]
         for (fault, runs, steps) in odds where random.oneIn(runs) { faults.append((fault, steps)) }
         for _ in 0..<3 { settings.calm.append(operation()) }
@@ -58,43 +68,46 @@ struct RandomScheduler {
 
     /// Returns the next step, or nil when the faults should end.
     mutating func next(in run: ScheduleRun) -> Schedule.Step? {
-        let (cluster, links) = (run.cluster, run.cluster.links)
+        let (cluster, frames) = (run.cluster, run.cluster.pending)
         remainingSteps -= 1
         guard remainingSteps > 0, remainingOperations + run.openCalls > 0 else { return nil }
-        if speeds.isEmpty || random.oneIn(20) {
-            speeds = links.map { _ in random.pick([1, 30, 900]) }
-        }
-        let busy = links.indices.filter { !cluster.isIdle(links[$0]) }
-        for (fault, rarity) in faults where random.oneIn(rarity) {
-            if let step = step(for: fault, on: busy.map { links[$0] }, cluster) { return step }
+        for (fault, rarity) in faults where !frames.isEmpty && random.oneIn(rarity) {
+            let (link, kind, _) = random.pick(frames)
+            switch fault {
+            case .drop: return .drop(link, kind)
+            case .wait: return .wait(random.pick([1, 3, 10]))
+            case .timeout: return .wait(SmallCluster.retry * random.pick([1, 1, 3]))
+            case .reconnect: return .reconnect(link)
+            case .crash: return .crash(link.source)
+            case .move: return .move(link.source)
+            }
         }
         if let down = cluster.processes.firstIndex(where: { $0 == nil }), random.oneIn(25) {
             return .restart(down)
         }
+        if followsRequests, !random.oneIn(6),
+            let frame = frames.filter({ $0.cause == cluster.cause }).randomElement(using: &random)
+        {
+            return .deliver(frame.link, frame.kind)
+        }
+        if speeds.isEmpty || random.oneIn(20) {
+            for link in cluster.links {
+                speeds[link] = followsRequests ? 10 : random.pick([1, 30, 900])
+            }
+        }
         let mayStart = remainingOperations > 0 && run.openCalls < concurrency
-        let total = busy.reduce(mayStart ? 100 : 0) { $0 + speeds[$1] }
+        let odds = frames.indices.map { index in
+            let isFirst = index == 0 || frames[index - 1].link != frames[index].link
+            return isFirst ? speeds[frames[index].link] ?? 0 : 0
+        }
+        let total = odds.reduce(mayStart ? 100 : 0, +)
         guard total > 0 else { return .wait(min(100, cluster.nextTimer - cluster.now)) }
         var choice = Int.random(in: 0..<total, using: &random)
-        for index in busy {
-            choice -= speeds[index]
-            if choice < 0 { return .deliver(links[index], cluster.pending(on: links[index])[0]) }
+        for (frame, share) in zip(frames, odds) {
+            choice -= share
+            if choice < 0 { return .deliver(frame.link, frame.kind) }
         }
         remainingOperations -= 1
         return .start(operation())
-    }
-
-    private mutating func step(for fault: Fault, on busy: [Link], _ cluster: SmallCluster)
-        -> Schedule.Step?
-    {
-        guard let link = busy.randomElement(using: &random) else { return nil }
-        switch fault {
-        case .drop: return .drop(link, random.pick(cluster.pending(on: link)))
-        case .reorder: return .deliver(link, random.pick(cluster.pending(on: link)))
-        case .wait: return .wait(random.pick([1, 3, 10]))
-        case .timeout: return .wait(SmallCluster.retry * random.pick([1, 1, 3]))
-        case .reconnect: return .reconnect(link)
-        case .crash: return .crash(link.source)
-        case .move: return .move(link.source)
-        }
     }
 }

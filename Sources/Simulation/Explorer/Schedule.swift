@@ -32,6 +32,8 @@ package struct Schedule: Hashable, Sendable {
         case contention
         /// The run ends with reads and a restart, which must change no version.
         case idle
+        /// The calm operations are repeated beside SETs while an owner is down.
+        case outage
     }
 
     enum Step: Hashable {

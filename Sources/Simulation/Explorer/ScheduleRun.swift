@@ -22,6 +22,7 @@ final class ScheduleRun {
     private var callCount = 0
     private var eventCount = 0
     private var isCalm = false
+    private var hasLostData = false
     private var violation: Violation?
     /// For each key, the last `agreedRecord` and the position of its latest read in the history.
     private var agreed: [(version: Version, repeated: Int?)?] = [nil, nil]
@@ -60,11 +61,15 @@ final class ScheduleRun {
             start(operation)
         case .deliver(let link, let kind): return cluster.take(kind, on: link, delivers: true)
         case .drop(let link, let kind): return cluster.take(kind, on: link, delivers: false)
-        case .settle: run(for: 100) { cluster.links.allSatisfy(cluster.isIdle) }
+        case .settle: run(for: 100) { cluster.pending.isEmpty }
         case .wait(let milliseconds): cluster.advance(to: cluster.now + milliseconds)
         case .reconnect(let link): cluster.reconnect(link)
         case .crash(let node) where cluster.mayCrash(node):
             cluster.crash(node)
+            // The destination of a move recovers after every restart.
+            hasLostData =
+                !schedule.options.contains(.disks)
+                || schedule.steps.contains { if case .move = $0 { true } else { false } }
             let lost = open.filter { $0.call.operation.node == node && $0.hasSentWrite }
             history.calls += lost.map(\.call)
             open.removeAll { $0.call.operation.node == node }
@@ -137,7 +142,9 @@ final class ScheduleRun {
         }
         for (index, key) in KeyOperation.keys.enumerated() {
             if transcript != nil { logVersions(of: index) }
-            guard let (version, value) = cluster.agreedRecord(of: key) else { continue }
+            guard
+                let (version, value) = cluster.agreedRecord(of: key, known: agreed[index]?.version)
+            else { continue }
             let (get, time) = (KeyOperation(kind: .get, key: index, node: 0), nextEvent())
             let read = KeyHistory.Call(
                 operation: get, number: 0, start: time, end: time, reply: .value(value),
@@ -166,6 +173,11 @@ final class ScheduleRun {
         note("the faults end")
         for node in cluster.processes.indices { _ = perform(.restart(node)) }
         awaitQuiet()
+        // A replica that has recovered reports unknown outcomes for the writes that it may have
+        // lost.
+        if hasLostData {
+            run(for: SmallCluster.operationTimeout + 2 * SmallCluster.retry) { false }
+        }
         isCalm = true
         let reads = [0, 1].map { KeyOperation(kind: .get, key: $0, node: 2) }
         complete(reads)
@@ -175,6 +187,7 @@ final class ScheduleRun {
         if !history.isSerializable { violation = Violation(kind: .history, detail: "") }
         if violation == nil, schedule.options.contains(.contention) { checkContention() }
         if violation == nil, schedule.options.contains(.idle) { checkIdleCluster() }
+        if violation == nil, schedule.options.contains(.outage) { checkOutage() }
         cluster.recordMetrics()
         return ExplorationReport(
             schedule: schedule, violation: violation, reached: cluster.reached,
@@ -187,9 +200,9 @@ final class ScheduleRun {
         let end = cluster.now + milliseconds
         while !isDone() {
             guard cluster.now < end else { return false }
-            let due = cluster.links.flatMap { link in cluster.pending(on: link).map { (link, $0) } }
+            let due = cluster.pending
             cluster.advance(to: due.isEmpty ? min(end, cluster.nextTimer) : cluster.now + 1)
-            for (link, kind) in due { _ = cluster.take(kind, on: link, delivers: true) }
+            for (link, kind, _) in due { _ = cluster.take(kind, on: link, delivers: true) }
             observe()
         }
         return true
@@ -223,9 +236,20 @@ final class ScheduleRun {
     private func checkContention() {
         for kind in [KeyOperation.Kind.set, .mget] {
             let load = (0..<4).map { KeyOperation(kind: kind, key: $0 % 2, node: 1 + $0 / 2) }
-            complete(schedule.calm, beside: load)
+            complete(schedule.calm, beside: load, roundTrips: 2 * Self.maxRoundTrips)
             awaitQuiet()
         }
+    }
+
+    /// Checks that concurrent operations have definite outcomes while one of three owners is down.
+    private func checkOutage() {
+        awaitQuiet()
+        guard schedule.replicas == 3, perform(.crash(1)) else { return }
+        let operations = schedule.calm.map {
+            KeyOperation(kind: $0.kind, key: $0.key, node: $0.node == 1 ? 0 : $0.node)
+        }
+        let load = [0, 2].map { KeyOperation(kind: .set, key: 0, node: $0) }
+        complete(operations, beside: load, roundTrips: 2 * Self.maxRoundTrips)
     }
 
     /// Checks that SET and GET take one round trip, and that no version changes without a write.

@@ -21,6 +21,7 @@ final class SmallCluster {
         let kind: PeerMessageKind
         let body: [UInt8]
         let sentAt: Int
+        let cause: Int
     }
 
     /// The nodes' timeouts in milliseconds. They are shorter than the defaults, because periodic
@@ -35,6 +36,9 @@ final class SmallCluster {
     private(set) var now = 10_000
     /// The responses that the caller has yet to take, with the sessions of their requests.
     var responses: [(session: Int, response: Response)] = []
+    /// The number of the request or timer that has led, by a chain of frames, to the latest event.
+    private(set) var cause = 0
+    private var causeCount = 0
     private(set) var reached: Set<SpecialCase> = []
 
     private let schedule: Schedule
@@ -181,6 +185,8 @@ final class SmallCluster {
 
     /// Calls `body` with a running node.
     func drive(_ node: Int, _ body: (inout Node, MonotonicAndWallTime) -> Void) {
+        causeCount += 1
+        cause = causeCount
         step(node, body)
         deliverBackground()
     }
@@ -278,21 +284,27 @@ final class SmallCluster {
             rest = UnsafeRawBufferPointer(rebasing: rest[length...])
             // Every connection begins with the topology, and all nodes have the first one.
             if kind == .topology, header.epoch == 1 { continue }
-            self[link].append(Frame(header: header, kind: kind, body: Array(body), sentAt: now))
+            self[link].append(
+                Frame(header: header, kind: kind, body: Array(body), sentAt: now, cause: cause))
         }
     }
 
-    func isIdle(_ link: Link) -> Bool { self[link].isEmpty }
-
-    /// The kinds of the frames that wait for the caller, oldest first.
-    func pending(on link: Link) -> [PeerMessageKind] {
-        self[link].compactMap { $0.kind.isScheduled ? $0.kind : nil }
+    /// The frames that wait for the caller; on each link, the oldest first.
+    var pending: [(link: Link, kind: PeerMessageKind, cause: Int)] {
+        var pending: [(link: Link, kind: PeerMessageKind, cause: Int)] = []
+        for link in links {
+            for frame in self[link] where frame.kind.isScheduled {
+                pending.append((link, frame.kind, frame.cause))
+            }
+        }
+        return pending
     }
 
     /// Delivers or drops the oldest frame of a kind. Returns false if there is none.
     func take(_ kind: PeerMessageKind, on link: Link, delivers: Bool) -> Bool {
         guard let index = self[link].firstIndex(where: { $0.kind == kind }) else { return false }
         let frame = self[link].remove(at: index)
+        cause = frame.cause
         if delivers { deliver(frame, on: link) }
         deliverBackground()
         return true
@@ -326,7 +338,9 @@ final class SmallCluster {
         links.allSatisfy { link in
             let peer = Self.members[link.target].id
             guard let process = processes[link.source] else { return false }
-            return isIdle(link) && process.node.context.isReachable(peer)
+            return self[link].isEmpty && process.node.context.isReachable(peer)
+                && !process.node.context.isUnresponsive(peer)
+                && !process.node.context.gossip.isRecovering(peer)
                 && process.node.context.time.isKnown && process.node.topology?.plan == nil
                 && process.node.replica.recoveringCount == 0
                 && process.node.pendingWork.atomicCommands == 0
@@ -336,24 +350,32 @@ final class SmallCluster {
     /// The key's version on each node.
     func versions(of key: Key) -> [Version?] { processes.map { $0?.node.store.find(key)?.version } }
 
-    /// The record that a read at QUORUM could return now without a repair, if there is one.
-    func agreedRecord(of key: Key) -> (version: Version, value: ModelValue)? {
+    /// A record that a read at QUORUM could return now, without deciding an open write: one that a
+    /// quorum holds, or the `known` one while a quorum holds nothing newer.
+    func agreedRecord(of key: Key, known: Version?) -> (version: Version, value: ModelValue)? {
         let partition = Partition(of: key)
-        var seen: [Version] = []
+        var records: [RecordView] = []
         for case let process? in processes where process.node.context.epoch == 1 {
             guard let record = process.node.store.find(key),
                 process.node.replica.promisedBallot(for: key) == nil,
                 !process.node.replica.readReply(record.key, record, partition, process.node.context)
                     .isRecovering
             else { continue }
-            guard seen.contains(record.version) else {
-                seen.append(record.version)
-                continue
-            }
-            let value = ModelValue(record.value, record.contentType, expiry: record.expiry)
-            return (record.version, record.isTombstone ? ModelValue() : value)
+            records.append(record)
         }
-        return nil
+        let agreed = records.first { record in
+            let version = record.version
+            return records.count {
+                version == known ? $0.version <= version : $0.version == version
+            } >= 2
+        }
+        return agreed.map {
+            (
+                $0.version,
+                $0.isTombstone
+                    ? ModelValue() : ModelValue($0.value, $0.contentType, expiry: $0.expiry)
+            )
+        }
     }
 }
 
@@ -361,7 +383,7 @@ extension PeerMessageKind {
     /// Whether the schedule decides when a frame of this kind arrives.
     fileprivate var isScheduled: Bool {
         switch self {
-        case .prepare, .prepareRejected, .promiseRelease, .forward, .forwardReply, .forwardBatch,
+        case .prepare, .prepareRejected, .promiseRelease, .forwardReply, .forwardBatch,
             .forwardBatchReply, .outcomeQuery, .outcomeReply, .fetchReply, .topology,
             .horizonPropose:
             true

@@ -8,6 +8,7 @@ package enum SpecialCase: CaseIterable, Sendable {
     case writeSuperseded, writeMayHaveBeenHeld, writeBelowHorizon, writeBlocked, writeNotCounted
     case writeInOtherEpoch, writeLost, readRepaired, readHedged, readWhileRecovering, readLocked
     case prepareRejected, roundRetried, promiseAbandoned, copiedByAntiEntropy, tombstonesPurged
+    case writeAboveIntent, writeFenced, commandLate
     case outcomeApplied, outcomeNotApplied, outcomeUnknown
     case transactionRecovered, transactionsGrouped
 
@@ -28,6 +29,7 @@ package enum SpecialCase: CaseIterable, Sendable {
             case .belowHorizon: self = .writeBelowHorizon
             case .promised: self = .writeBlocked
             case .acceptedWhileRecovering: self = .writeNotCounted
+            case .acceptedWhileLocked: self = .writeAboveIntent
             case .notOwner: self = .writeInOtherEpoch
             default: return nil
             }
@@ -45,6 +47,7 @@ package enum SpecialCase: CaseIterable, Sendable {
         let counts: [(SpecialCase, UInt64)] = [
             (.writeLost, metrics.timestampRetries), (.readRepaired, metrics.readRepairs),
             (.readHedged, metrics.readHedges), (.roundRetried, metrics.atomicCommandRetries),
+            (.writeFenced, metrics.fences), (.commandLate, metrics.lateCommands),
             (.promiseAbandoned, metrics.abandonedPromises),
             (.transactionRecovered, metrics.transactionsRecovered),
             (.transactionsGrouped, metrics.transactionsGrouped),

@@ -196,8 +196,8 @@ extension Simulator {
         case .superseded(let version): observe(version.clock, by: fanOut.client)
         default: break
         }
-        guard let version = fanOut.write?.version, let owner = fanOut.write?.owners[index],
-            let step = fanOut.write?.receive(reply, from: owner, attempt: version)
+        guard let owner = fanOut.write?.owners[index],
+            let step = fanOut.write?.receive(reply, from: owner)
         else { return }
         switch step {
         case .finish(.written(let version, let acks)):
@@ -205,7 +205,7 @@ extension Simulator {
             fanOut.isAcknowledged = true
             let receipt = WriteReceipt(version: version, acks: acks, owners: fanOut.machines.count)
             complete(fanOut, with: .written(receipt))
-        case .retry: fanOut.mayUseNewVersion = true
+        case .finish(.conflict(_, isDefinite: true)): fanOut.mayUseNewVersion = true
         case .wait, .finish, .storeLocally: break
         }
         guard fanOut.pending.isEmpty else { return }

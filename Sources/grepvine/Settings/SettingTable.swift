@@ -317,7 +317,8 @@ extension Setting {
         Setting(
             flag: "retrying", .text("VERSION"), .general, for: ["set", "del"],
             "Retry a write whose outcome is unknown, using the version from its error message. "
-                + "The write applies at most once and never overwrites a newer one."),
+                + "The write applies at most once and never overwrites a newer one. "
+                + "Some errors have no version, such as that of a delete at quorum."),
         Setting(
             flag: "decode", .toggle, .output, for: ["get"],
             "Remove compression and base64, so that the lines are those that grep searches."),

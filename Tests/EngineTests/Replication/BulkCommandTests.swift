@@ -19,8 +19,12 @@ struct BulkCommandTests {
 
     @Test("a command with more arguments than a request may have is not forwarded")
     func manyArguments() {
-        let command = AtomicCommand(Array(repeating: [120], count: MsgpackValidator.defaultLimit))
-        let fits = ForwardCommandMessage.fitsInFrame(command, on: Key("k"))
+        let command = AtomicCommand(
+            Array(repeating: [120], count: MsgpackValidator.defaultLimit + 1))
+        let time = HybridTimestamp(TestNode.start)
+        let fits = ForwardBatchMessage.Item(
+            sentAt: time, maxBallot: time, timeout: 1, key: "k", command: command
+        ).fitsInFrame
         #expect(!fits)
     }
 

@@ -78,7 +78,7 @@ struct ClusterTransactionTests {
         #expect(replies == [":0\r\n", ":200\r\n", "$6\r\nvalue7\r\n"])
     }
 
-    @Test("a block that WATCH aborts in a later attempt publishes nothing")
+    @Test("a block whose watched key is written meanwhile publishes only if it commits")
     func abortAfterConflict() {
         let cluster = ThreeNodeCluster()
         let (subscriber, writer) = (
@@ -97,7 +97,7 @@ struct ClusterTransactionTests {
         cluster.delayed = nil
         let start = cluster.nodes[0].now.instant
         let output = Self.finish([cluster.client, writer, subscriber], in: cluster)
-        // The retry must not wait for the recovery of the first attempt's intent.
+        // Neither client may wait for the recovery of an intent.
         #expect(cluster.nodes[0].now.instant - start < .milliseconds(500))
         reply += output[0]
         let isPublished = (output[2] + subscriber.proceed()).contains("sent")
@@ -110,7 +110,7 @@ struct ClusterTransactionTests {
         _ = TestRedisClient(cluster.nodes[1]).call("SUBSCRIBE", "c")
         _ = cluster.client.send(Self.block([["SET", "k", "1"], ["PUBLISH", "c", "sent"]]))
         func attemptWithMessages() -> RunningTransaction? {
-            cluster.nodes[0].node.atomicCommands.transactions.values.first { !$0.messages.isEmpty }
+            cluster.nodes[0].node.transactions.transactions.values.first { !$0.messages.isEmpty }
         }
         // Deliver one direction at a time, to stop between the block's execution and its commit.
         for round in 0..<10 where attemptWithMessages() == nil {
@@ -156,19 +156,23 @@ struct ClusterTransactionTests {
     }
 
     @Test(
-        "the owners complete an MSET whose node fails after it commits", .long,
-        arguments: [1, 3 << 20])
-    func recovery(size: Int) throws {
+        "the owners complete an MSET whose node fails after it commits, even days later", .long,
+        arguments: [(1, 0), (3 << 20, 0), (1, 3)])
+    func recovery(size: Int, days: Int) throws {
         let cluster = ThreeNodeCluster()
         let value = String(repeating: "v", count: size)
         _ = cluster.client.call("MSET", "a", value, "b", value, "c", value)
         try Self.step(cluster) {
-            cluster.nodes[0].node.atomicCommands.transactions.values.contains(where: \.isCommitted)
+            cluster.nodes[0].node.transactions.transactions.values.contains(where: \.isCommitted)
         }
         #expect(cluster.value(of: "a", at: 1) == nil)
         (cluster.isolated, cluster.delayed) = ([0], nil)
         for node in cluster.nodes[1...] {
             node.node.handle(.linkDown(cluster.nodes[0].node.id), at: node.now)
+        }
+        for node in cluster.nodes where days > 0 {
+            node.pause(for: .seconds(days * 86_400))
+            node.learnTime()
         }
         for _ in 0..<50 where cluster.value(of: "c", at: 2) == nil {
             cluster.advance(.milliseconds(100))
@@ -184,7 +188,7 @@ struct ClusterTransactionTests {
         let fields = (0..<300).flatMap { ["f\($0)", String(repeating: "x", count: 1000)] }
         #expect(Self.call(["HSET", "h"] + fields, in: cluster) == ":300\r\n")
         func large() -> RunningTransaction? {
-            cluster.nodes[0].node.atomicCommands.transactions.values.first(where: \.isLarge)
+            cluster.nodes[0].node.transactions.transactions.values.first(where: \.isLarge)
         }
         _ = cluster.client.send(Self.block([["HKEYS", "h"], ["SET", "k", "v"]]))
         try Self.step(cluster) { large() != nil }

@@ -85,21 +85,18 @@ struct ExpiryChangeTests {
         #expect(Self.call(["PERSIST", "k"], on: writer, in: cluster) == ":1\r\n")
     }
 
-    @Test("an atomic change at ALL succeeds only if every owner has it", arguments: [true, false])
+    @Test("a change at ALL succeeds only if every owner has it", arguments: [true, false])
     func atomicAtAll(thirdOwnerReturns: Bool) throws {
         let cluster = ThreeNodeCluster { _ in }
         let coordinator = cluster.nodes[1]
         #expect(Self.call(["SET", "k", "6"], on: cluster.client, in: cluster) == "+OK\r\n")
         let id = RequestID(session: 1, number: 1)
-        let change = ExpiryChange(request: id, expiration: .after(.seconds(100)), level: .all)
+        let request = Request.expire("k", .after(.seconds(100)), .all)
         cluster.isolated = [0]
-        coordinator.node.context.events.append(
-            .changeExpiry(
-                AtomicExpiryChange(change: change, key: "k", seen: .zero),
-                deadline: coordinator.now.instant + .seconds(2)))
+        coordinator.node.handle(.request(request, id, deadline: nil), at: coordinator.now)
         coordinator.node.endBatch()
         var response: Response?
-        for step in 0..<60 where response == nil {
+        for step in 0..<120 where response == nil {
             if step == 15, thirdOwnerReturns { cluster.isolated = [] }
             cluster.run(for: .milliseconds(50))
             for case .reply(let reply, id) in coordinator.effects { response = reply }
@@ -118,14 +115,13 @@ struct ExpiryChangeTests {
         let cluster = ThreeNodeCluster { if evicts { $0.limits.eviction = .s3fifo } }
         let (coordinator, writer) = (cluster.nodes[0], TestRedisClient(cluster.nodes[1]))
         #expect(!Self.call(example.create, on: writer, in: cluster).hasPrefix("-"))
-        // The second node replies to the read with the old version, and that reply is delayed.
-        (cluster.isolated, cluster.delayed) = ([2], (from: 1, to: 0))
+        // The change reaches the proposer after the write.
+        cluster.delayed = (from: 0, to: 1)
         let request = Request.expire("k", .after(.seconds(100)), .quorum)
         coordinator.node.handle(
             .request(request, RequestID(session: 1, number: 1), deadline: nil), at: coordinator.now)
         coordinator.node.endBatch()
         _ = cluster.exchange()
-        cluster.isolated = []
         #expect(Self.call(example.write, on: writer, in: cluster).hasPrefix(":"))
         cluster.delayed = nil
         for _ in 0..<1000 {

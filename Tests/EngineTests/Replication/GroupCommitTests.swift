@@ -48,7 +48,7 @@ struct GroupCommitTests {
     /// Delivers replies one round at a time until the running group satisfies `condition`.
     private func step(until condition: (RunningTransaction) -> Bool) throws {
         func isReached() -> Bool {
-            cluster.nodes[0].node.atomicCommands.transactions.values.contains {
+            cluster.nodes[0].node.transactions.transactions.values.contains {
                 !$0.followers.isEmpty && condition($0)
             }
         }
@@ -165,9 +165,9 @@ struct GroupCommitTests {
         start([Self.increment("a"), Self.increment("b"), Self.increment("c"), Self.increment("d")])
         try step { $0.stage == .reading }
         cluster.nodes[0].change { node in
-            let leader = node.atomicCommands.transactions.first { !$1.followers.isEmpty }?.key ?? 0
+            let leader = node.transactions.transactions.first { !$1.followers.isEmpty }?.key ?? 0
             let failure = Failure(.overloaded, cause: "the owners are full", outcome: .notApplied)
-            node.atomicCommands.transactions[leader]?.failure = failure
+            node.transactions.transactions[leader]?.failure = failure
         }
         #expect(finish() == Self.integers(1...4))
         #expect(grouped == 0)

@@ -102,7 +102,7 @@ struct LaggingReplicaTests {
         #expect(Self.keys.allSatisfy { cluster.value(of: $0, at: 2) == expected })
     }
 
-    @Test("a non-owner reads the versions first while an owner is down, in batches (W2)")
+    @Test("a non-owner runs writes as rounds while an owner is down, in batches (W2)")
     func nonOwner() {
         let cluster = ThreeNodeCluster()
         let members = cluster.nodes[0].node.topology?.members ?? []
@@ -116,9 +116,9 @@ struct LaggingReplicaTests {
             test.node.context.updatePeers()
         }
         let (reply, frames) = cluster.call(Self.writes)
-        #expect(reply == Self.allOK && frames[.versionBatch] == 1 && frames[.writeBatch] == 2)
+        #expect(reply == Self.allOK && frames[.forwardBatch] == 1 && frames[.acceptBatch] == 1)
         #expect(frames[.read] == nil && frames[.write] == nil)
-        #expect(cluster.nodes[0].node.pendingWork.hints == 30)
+        #expect(cluster.nodes[1].node.pendingWork.hints == 30)
     }
 
     @Test("a suspected replica that replies gets no hints")

@@ -89,9 +89,11 @@ struct LargeCollectionTests {
         let (proposer, replica) = (cluster.nodes[0], cluster.nodes[1])
         let arguments = ["sadd"] + Self.elements(0..<count, size: 1000)
         let add = QueuedCommand(
-            command: AtomicCommand(arguments.map { Array($0.utf8) }), requester: .none,
-            deadline: proposer.now.instant + .seconds(5))
-        proposer.change { $0.atomicCommands.propose(add, on: Key("k"), &$0.context, &$0.replica) }
+            AtomicCommand(arguments.map { Array($0.utf8) }), for: .none,
+            until: proposer.now.instant + .seconds(5))
+        proposer.change {
+            $0.atomicCommands.proposer.propose(add, on: Key("k"), &$0.context, &$0.replica)
+        }
         proposer.node.endBatch()
         (cluster.isolated, cluster.delayed) = ([2], (1, 0))
         _ = cluster.exchange()

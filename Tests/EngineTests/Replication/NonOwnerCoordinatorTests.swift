@@ -94,8 +94,12 @@ struct NonOwnerCoordinatorTests {
         arguments: [false, true])
     func write(isDelete: Bool) throws {
         let id = RequestID(session: 1, number: 2)
+        // At QUORUM, only a retried delete is a plain write.
+        let version = Version(clock: HybridTimestamp(TestNode.start), origin: 6)
         let request: Request =
-            isDelete ? .delete("k", .quorum) : .set("k", value: [1], .bytes, .never, .quorum)
+            isDelete
+            ? .delete("k", .quorum, retrying: version)
+            : .set("k", value: [1], .bytes, .never, .quorum)
         test.node.handle(.request(request, id, deadline: nil), at: test.now)
         // A delete first reads the key to see whether it exists.
         if isDelete { for read in sent(.read) { try answer(read) } }

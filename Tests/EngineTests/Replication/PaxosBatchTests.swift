@@ -12,7 +12,7 @@ struct PaxosBatchTests {
     private let cluster = ThreeNodeCluster()
     private static let keys = (0..<30).map { "k\($0)" }
     private static let singleFrames: [PeerMessageKind] = [
-        .forward, .forwardReply, .prepare, .read, .readReply, .write, .writeReply, .promiseRelease,
+        .forwardReply, .prepare, .read, .readReply, .write, .writeReply, .promiseRelease,
     ]
 
     private func callForEachKey(_ words: [String]) -> (
@@ -28,8 +28,8 @@ struct PaxosBatchTests {
     private var isIdle: Bool {
         cluster.nodes.allSatisfy {
             $0.node.replica.promises.isEmpty && $0.node.writes.count + $0.node.reads.count == 0
-                && !$0.node.atomicCommands.hasRequestsInFlight
-                && $0.node.atomicCommands.localCopyBytes == 0
+                && $0.node.atomicCommands.count == 0
+                && $0.node.atomicCommands.proposer.localCopyBytes == 0
         }
     }
 
@@ -68,7 +68,8 @@ struct PaxosBatchTests {
         _ = cluster.call([["SET", "k1", "v"], ["SET", "k2", "v"], ["GET", "k2"]])
         let (reply, frames) = cluster.call((0..<4).map { ["DEL", "k\($0)"] })
         #expect(reply == ":0\r\n:1\r\n:1\r\n:0\r\n")
-        #expect(frames[.writeBatch] == 2 && frames[.read] == nil && frames[.write] == nil)
+        #expect(frames[.forwardBatch] == 1 && frames[.acceptBatch] == owners - 1)
+        #expect(Self.singleFrames.allSatisfy { frames[$0] == nil }, "\(frames)")
         #expect(cluster.call([["GET", "k1"]]).reply == "$-1\r\n")
     }
 
@@ -107,6 +108,8 @@ struct PaxosBatchTests {
         cluster.isolated = [1]
         let first = cluster.nodes[0]
         first.node.handle(.linkDown(cluster.nodes[1].node.id), at: first.now)
+        #expect(cluster.call([]).reply == "", "the fence waits for the command's window")
+        cluster.run(for: .milliseconds(400))
         #expect(cluster.call([]).reply == ":42\r\n")
         #expect(cluster.value(of: "k", at: 0) == "42")
     }
@@ -122,6 +125,18 @@ struct PaxosBatchTests {
         }
         #expect(reply == ":42\r\n")
         #expect(cluster.value(of: "k", at: 2) == "42")
+    }
+
+    @Test("a command that reaches its proposer late is forwarded again and applied once (C6)")
+    func lateCommand() {
+        cluster.delayed = (from: 0, to: 1)
+        #expect(cluster.call([["INCR", "k"]]).reply == "")
+        cluster.advance(.milliseconds(260))
+        cluster.delayed = nil
+        let (reply, frames) = cluster.call([])
+        #expect(reply == ":1\r\n" && frames[.forwardBatch] == 2)
+        #expect(cluster.nodes[0].samples["atomic_commands_late_total"] == "1")
+        #expect(cluster.call([["INCR", "k"]]).reply == ":2\r\n")
     }
 
     @Test("the watermark stays below a ballot that is older than the writes before it")

@@ -13,11 +13,13 @@ struct PinnedChunkTests {
     ) -> CommandReply? {
         let proposer = cluster.nodes[1]
         let read = QueuedCommand(
-            command: CollectionPageRequest(root: root, cursor: 0, maxBytes: maxBytes).command,
-            requester: .client(RequestID(session: 77, number: 1)),
-            deadline: proposer.now.instant + .seconds(5))
+            CollectionPageRequest(root: root, cursor: 0, maxBytes: maxBytes).command,
+            for: .client(RequestID(session: 77, number: 1)),
+            until: proposer.now.instant + .seconds(5))
         proposer.node.effects = []
-        proposer.change { $0.atomicCommands.propose(read, on: Key("h"), &$0.context, &$0.replica) }
+        proposer.change {
+            $0.atomicCommands.proposer.propose(read, on: Key("h"), &$0.context, &$0.replica)
+        }
         proposer.node.endBatch()
         _ = cluster.exchange()
         for case .reply(.atomic(let reply, _), _) in proposer.effects { return reply }
@@ -34,7 +36,7 @@ struct PinnedChunkTests {
         let first = Self.page(of: nil, maxBytes: 20_000, in: cluster).flatMap { CollectionPage($0) }
         let root = try #require(first?.root)
         if !isInTime {
-            cluster.nodes[0].node.atomicCommands.pinnedChunks = PinnedCollectionChunks()
+            cluster.nodes[0].node.replica.pinnedChunks = PinnedCollectionChunks()
         }
         let block = [["MULTI"], ["HSET", "h", "f7", "new"], ["SET", "k", "v"], ["EXEC"]]
         #expect(cluster.call(block).reply.hasSuffix(":0\r\n+OK\r\n"))

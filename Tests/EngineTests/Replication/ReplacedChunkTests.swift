@@ -20,9 +20,11 @@ struct ReplacedChunkTests {
         // Another owner assumes that the proposer has failed and proposes itself.
         let other = cluster.nodes[0]
         let change = QueuedCommand(
-            command: AtomicCommand(["hset", "f7", "new"].map { Array($0.utf8) }), requester: .none,
-            deadline: other.now.instant + .seconds(5))
-        other.change { $0.atomicCommands.propose(change, on: Key("h"), &$0.context, &$0.replica) }
+            AtomicCommand(["hset", "f7", "new"].map { Array($0.utf8) }), for: .none,
+            until: other.now.instant + .seconds(5))
+        other.change {
+            $0.atomicCommands.proposer.propose(change, on: Key("h"), &$0.context, &$0.replica)
+        }
         other.node.endBatch()
         _ = cluster.exchange()
         #expect(reader.proceed() == "")

@@ -64,26 +64,6 @@ struct ReplyCacheTests {
         #expect(cache.reply(to: Self.id(2))?.response == [2])
     }
 
-    @Test(
-        "after a restart, a command counts as revoked for a while unless it was forwarded later",
-        arguments: [
-            ([], 101, true), ([100], 99, true), ([100], 101, false), ([100, 200], 101, false),
-            // The forwarding node has restarted too, and its IDs begin elsewhere.
-            ([100], 1 << 50, true), ([1 << 50, 100], 101, false),
-        ] as [([UInt64], UInt64, Bool)])
-    func restart(observed: [UInt64], command: UInt64, isRevoked: Bool) {
-        var cache = ReplyCache(retention: Self.retention)
-        cache.lostRevocations = LostRevocations(start: .start)
-        for id in observed { cache.lostRevocations?.observe(id, of: Self.node) }
-        var replies = ByteWriter()
-        ForwardedReplyCodec.write([UInt8](), to: Self.id(command), in: &replies)
-        for (age, expected) in [(Self.retention, isRevoked), (Self.retention * 2, false)] {
-            cache.expire(now: Instant.start + age)
-            let result = replies.bytes.withUnsafeBytes { cache.isAnyRevoked(in: $0) }
-            #expect(result == expected)
-        }
-    }
-
     @Test("the cache is bounded and reports from which timestamp it is complete")
     func forgets() {
         var cache = ReplyCache(retention: Self.retention)
@@ -105,38 +85,22 @@ struct ReplyCacheTests {
         #expect(cache.isComplete(after: HybridTimestamp(rawValue: 400)))
     }
 
-    @Test("a revoked command ID stays revoked for the retention period")
-    func revokes() {
-        var cache = ReplyCache(retention: Self.retention)
-        var list = ByteWriter()
-        ForwardedReplyCodec.write([1], to: Self.id(1), in: &list)
-        ForwardedReplyCodec.write([2], to: Self.id(2), in: &list)
-        let isRevoked = { (cache: ReplyCache) in
-            list.bytes.withUnsafeBytes { cache.isAnyRevoked(in: $0) }
-        }
-        #expect(!isRevoked(cache))
-        cache.revoke(Self.id(2), now: .start)
-        #expect(isRevoked(cache) && cache.isRevoked(Self.id(2)) && !cache.isRevoked(Self.id(1)))
-        cache.expire(now: .start + Self.retention)
-        #expect(!isRevoked(cache))
-    }
-
-    @Test(
-        "a newer write does not let a replica acknowledge a revoked command",
-        arguments: [(false, .accepted), (true, .refused(.conflict))]
-            as [(Bool, WriteCoordinator.Reply)])
-    func overwritten(_ isRevoked: Bool, _ expected: WriteCoordinator.Reply) {
+    @Test("an accept that finds only a newer plain write counts as held and overwritten (C3)")
+    func overwritten() {
         let (cluster, key) = (ThreeNodeCluster(), Key("k"))
-        let reply = cluster.nodes[0].node.withReplica { replica, context in
+        let ballot = cluster.nodes[0].node.withReplica { replica, context in
             let ballot = context.clock.nextBallot(at: context.now.wall)
             _ = key.bytes.withUnsafeBytes {
                 replica.handlePrepare(
                     PaxosPrepareMessage(ballot), on: $0, Partition(of: key), &context)
             }
-            replica.replyCache.lostRevocations?.observe(0, of: Self.node)
-            if isRevoked { replica.replyCache.revoke(Self.id(1), now: context.now.instant) }
+            return ballot
+        }
+        cluster.advance(.milliseconds(600))
+        let reply = cluster.nodes[0].node.withReplica { replica, context in
             let newer = Record(key: key, version: context.clock.next(at: context.now.wall))
-            _ = replica.merge(newer.encoded(), expected: nil, &context)
+            let plain = replica.merge(newer.encoded(), expected: nil, &context)
+            #expect(plain == .accepted)
             var replies = ByteWriter()
             ForwardedReplyCodec.write([1], to: Self.id(1), in: &replies)
             let body = WriteMessage(expected: nil, ballot: ballot).encoded(
@@ -145,6 +109,6 @@ struct ReplyCacheTests {
                 replica.replicaWrite($0, epoch: context.epoch, maxValueSize: .max, &context)
             }
         }
-        #expect(reply == expected)
+        #expect(reply == .accepted)
     }
 }

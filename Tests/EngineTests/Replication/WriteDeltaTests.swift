@@ -88,11 +88,11 @@ struct WriteDeltaTests {
         let cluster = Self.cluster(["SADD", "k", "m#"])
         let proposer = cluster.nodes[1]
         let command = QueuedCommand(
-            command: AtomicCommand("sadd", "missed"), requester: .none,
-            deadline: proposer.now.instant + .seconds(5))
+            AtomicCommand("sadd", "missed"), for: .none,
+            until: proposer.now.instant + .seconds(5))
         cluster.isolated = [0]
         proposer.change {
-            $0.atomicCommands.propose(command, on: Key("k"), &$0.context, &$0.replica)
+            $0.atomicCommands.proposer.propose(command, on: Key("k"), &$0.context, &$0.replica)
         }
         proposer.node.endBatch()
         _ = cluster.exchange()

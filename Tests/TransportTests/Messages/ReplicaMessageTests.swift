@@ -57,17 +57,6 @@ struct ReplicaMessageTests {
         }
     }
 
-    @Test("setting the version of an encoded record changes nothing else")
-    func setVersion() {
-        for record in Self.records {
-            var bytes = record.encoded()
-            var expected = record
-            expected.version = Self.version(123_456)
-            Record.setVersion(&bytes, expected.version)
-            #expect(decoded(bytes) == expected)
-        }
-    }
-
     @Test("random bytes that decode as a record re-encode to the same bytes")
     func randomRecords() {
         Hostile.random(seed: 0x7265_636f, corpus: Self.records.map { $0.encoded() }) { bytes in
@@ -115,7 +104,7 @@ struct ReplicaMessageTests {
             .belowHorizon(HybridTimestamp(rawValue: 4), wasNeverHeld: false),
             .supersededMayHaveHeld(version(9)),
             .notOwner(epoch: 8), .overloaded, .refused(.badRequest), .refused(.tooLarge),
-            .refused(.clockSkew), .acceptedWhileRecovering,
+            .refused(.clockSkew), .acceptedWhileRecovering, .acceptedWhileLocked, .promised,
         ] as [WriteCoordinator.Reply])
     func writeReply(_ reply: WriteCoordinator.Reply) {
         let bytes = WriteReplyMessage(reply).encoded()

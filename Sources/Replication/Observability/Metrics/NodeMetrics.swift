@@ -72,6 +72,10 @@ package struct NodeMetrics: Sendable {
     package var atomicCommandRetries: UInt64 = 0
     /// Forwarded commands whose outcome was recovered from other owners after the proposer failed.
     package var outcomesRecovered: UInt64 = 0
+    /// Forwarded commands that were sent again, because their proposer had no ballot left for them.
+    package var lateCommands: UInt64 = 0
+    /// Rewrites that a blocked write has asked for.
+    package var fences: UInt64 = 0
     /// Attempts to release a Paxos promise on a key because its proposer appeared to have abandoned
     /// the command.
     package var abandonedPromises: UInt64 = 0

@@ -32,7 +32,7 @@ extension PeerMessageKind {
         case .acceptBatch, .deltaBatch: .request(.write, name: "replica/accept")
         case .read, .readBatch, .versionBatch: .request(.read, name: "replica/read")
         case .prepare, .prepareBatch: .request(.read, name: "replica/prepare")
-        case .forward, .forwardBatch: .request(.forward, name: "proposer/execute")
+        case .forwardBatch: .request(.forward, name: "proposer/execute")
         case .grepOpen: .request(.grep, name: Self.searchSpanName)
         case .pull: .request(.pull, name: "replica/pull")
         case .sketch: .notice(name: "repair/sketch")

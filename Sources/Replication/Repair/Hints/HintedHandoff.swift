@@ -194,7 +194,8 @@ extension HintedHandoff {
         }
         update(owner) { target in
             switch reply {
-            case .accepted, .acceptedWhileRecovering, .superseded, .supersededMayHaveHeld,
+            case .accepted, .acceptedWhileRecovering, .acceptedWhileLocked, .superseded,
+                .supersededMayHaveHeld,
                 .belowHorizon, .notOwner:
                 target.markDelivered(requestID)
             case .overloaded, .promised, .refused, .unreachable, .lost:

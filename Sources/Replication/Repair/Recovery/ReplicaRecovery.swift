@@ -411,6 +411,7 @@ extension ReplicaRecovery {
         } else {
             replica.partitions.recordCopy(
                 pull.partition, from: pull.peer, peerIsInSync: isPeerInSync)
+            replica.partitions.recoveredAt = context.clock.latest
             replica.partitions.recoveryWritesDeadline =
                 context.now.instant + context.timeouts.operation
         }

@@ -2,13 +2,7 @@
 /// byte per number.
 enum PackedUInt16 {
     static func encode(_ numbers: [UInt16]) -> [UInt8] {
-        var bytes: [UInt8] = []
-        bytes.reserveCapacity(numbers.count * 2)
-        for number in numbers {
-            bytes.append(UInt8(truncatingIfNeeded: number))
-            bytes.append(UInt8(truncatingIfNeeded: number >> 8))
-        }
-        return bytes
+        numbers.map { $0.littleEndian }.withUnsafeBytes { Array($0) }
     }
 }
 

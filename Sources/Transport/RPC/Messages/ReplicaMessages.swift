@@ -16,6 +16,8 @@ package struct WriteMessage {
     /// to this ballot does not block the write (rule C2).
     package var ballot: Version?
     package var admission = WriteAdmission.ordinary
+    /// For a plain write: whether it can be acknowledged without a majority of the owners.
+    package var isWeak = false
 
     package static let size = 24
 
@@ -33,7 +35,7 @@ package struct WriteMessage {
         let replies = ballot == nil ? [] : replies
         var body = ByteWriter(capacity: Self.size + replies.count + record.count)
         let version = ballot ?? expected
-        let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : 0
+        let kind: UInt64 = ballot != nil ? 2 : expected != nil ? 1 : isWeak ? 3 : 0
         body.write(kind | UInt64(admission.rawValue) << 4 | UInt64(replies.count) << 8)
         body.write(version?.clock.rawValue ?? 0)
         body.write(version?.origin ?? 0)
@@ -63,12 +65,12 @@ package struct WriteMessage {
             let admission = WriteAdmission(rawValue: UInt8(header & 0xff) >> 4)
         else { return nil }
         switch header & 0xf {
-        case 0: message = WriteMessage()
+        case 0, 3: message = WriteMessage()
         case 1: message = WriteMessage(expected: version)
         case 2: message = WriteMessage(ballot: version)
         default: return nil
         }
-        message.admission = admission
+        (message.admission, message.isWeak) = (admission, header & 0xf == 3)
         return (message, UnsafeRawBufferPointer(rebasing: body[(size + Int(replies))...]))
     }
 }
@@ -90,6 +92,7 @@ package struct WriteReplyMessage {
             case .notOwner(let epoch): (3, epoch, 0)
             case .overloaded: (4, 0, 0)
             case .promised: (8, 0, 0)
+            case .acceptedWhileLocked: (9, 0, 0)
             case .refused(.tooLarge): (5, 1, 0)
             case .refused(.clockSkew): (5, 2, 0)
             case .refused, .unreachable, .lost: (5, 0, 0)
@@ -116,6 +119,7 @@ package struct WriteReplyMessage {
         case 6: reply = .acceptedWhileRecovering
         case 7: reply = .supersededMayHaveHeld(body.version(at: 8))
         case 8: reply = .promised
+        case 9: reply = .acceptedWhileLocked
         default: return nil
         }
     }

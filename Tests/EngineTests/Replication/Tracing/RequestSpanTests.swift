@@ -58,7 +58,7 @@ struct RequestSpanTests {
         let test = TracedCluster()
         _ = test.cluster.call([["SET", "k", "1"], ["DEL", "k"], ["MSET", "a", "1", "b", "2"]])
         let paths = test.takeSpans().paths
-        #expect(paths.contains("DEL@0 > replica/write@0 > replica/write@2"), "\(paths)")
+        #expect(paths.contains("DEL@0 > proposer/execute@0 > proposer/execute@1"), "\(paths)")
         #expect(paths.contains("MSET@0 > replica/accept@0 > replica/accept@2"))
         #expect(paths.count { $0.hasPrefix("SET@0") } == 5 && test.openCount == 0)
     }

@@ -19,18 +19,24 @@ struct SingleOwnerForwardingTests {
         #expect(cluster.value(of: "visits", at: 1) != nil)
         cluster.install(cluster.topology(ownedBy: [1, 0]), on: [0])
         forwarder.node.handle(.linkDown(cluster.nodes[1].node.id), at: forwarder.now)
+        forwarder.advance(.milliseconds(300))
         #expect(cluster.client.proceed().contains("is not responding"))
         #expect(forwarder.metrics.outcomesRecovered == 0)
     }
 
-    @Test("the only owner does not apply a command that was forwarded in a later epoch (C6)")
+    @Test("the only owner applies a command from a later epoch once (C6)")
     func laterEpoch() {
         cluster.install(cluster.topology(ownedBy: [1, 0]), on: [0])
         #expect(cluster.call([["INCR", "visits"]]).reply == "")
-        #expect(cluster.value(of: "visits", at: 1) == nil)
+        let forwarder = cluster.nodes[0]
+        forwarder.node.handle(.linkDown(cluster.nodes[1].node.id), at: forwarder.now)
+        forwarder.advance(.milliseconds(300))
+        #expect(cluster.client.proceed().contains("may have been applied"))
+        #expect(cluster.value(of: "visits", at: 1) == "1")
+        #expect(forwarder.metrics.outcomesRecovered == 0)
     }
 
-    @Test("a proposer that becomes the only owner drops a write that no other has accepted (C6)")
+    @Test("a proposer that becomes the only owner during a round applies the command once (C6)")
     func lastOwner() {
         let cluster = ThreeNodeCluster(owners: 2)
         cluster.delayed = (from: 2, to: 1)
@@ -40,11 +46,10 @@ struct SingleOwnerForwardingTests {
         #expect(cluster.call([]).reply == "")
         let topology = cluster.topology(ownedBy: [1])
         cluster.nodes[1].change { $0.adopt(topology) }
-        #expect(cluster.value(of: "visits", at: 1) == nil)
-
         for index in [0, 2] { cluster.nodes[index].change { $0.adopt(topology) } }
         cluster.delayed = nil
         cluster.run(for: .seconds(1))
         #expect(cluster.call([]).reply == ":1\r\n")
+        #expect(cluster.value(of: "visits", at: 1) == "1")
     }
 }

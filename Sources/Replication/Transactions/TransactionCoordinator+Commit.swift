@@ -3,8 +3,8 @@ package import GrepvineDistCore
 import GrepvineStorage
 
 /// The write phase of a transaction: it reserves memory on the owners, stores the commit record and
-/// then writes the keys (design decisions 0037, 0061 and 0064).
-extension AtomicCommandCoordinator {
+/// then writes the keys (design decision 0061).
+extension TransactionCoordinator {
     /// Starts the write phase of a transaction that has executed.
     mutating func beginWriting(
         _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
@@ -153,15 +153,16 @@ extension AtomicCommandCoordinator {
         guard var run = transactions[id], let commitID = run.commit else { return }
         let step = Array(run.unwritten.takeStep())
         let isPart = !step.isEmpty && step.count < run.records.count
-        var commit = CommitRecord(id: commitID, records: step.isEmpty ? run.commitParts : step)
+        var location = commitID
+        let commit = CommitRecord(id: commitID, records: step.isEmpty ? run.commitParts : step)
         if isPart {
             // The index of a part is never reused, so any node may delete a part at any time.
-            let partID = CommitRecord.ID(
+            location = CommitRecord.ID(
                 partition: commitID.partition, index: commitIDs.allocate(),
                 ballot: context.clock.nextBallot(at: context.now.wall))
-            commit = CommitRecord(id: partID, records: step)
             run.commitParts.append(
-                Record(key: partID.key, version: partID.ballot, contentType: .commit, value: []))
+                Record(key: location.key, version: location.ballot, contentType: .commit, value: [])
+            )
         }
         let value = commit.encoded()
         guard value.count <= CommitRecord.maxSize else {
@@ -174,11 +175,8 @@ extension AtomicCommandCoordinator {
         // A replica that recovers the transaction reads the same key under a higher Paxos ballot,
         // so this write is rejected if recovery has got there first.
         context.write(
-            Record(
-                key: commit.id.key, version: commit.id.ballot, kind: .value,
-                expiry: context.now.wall + CommitRecord.ttl, contentType: .commit, value: value
-            ),
-            for: .transaction(id), admission: .reserved)
+            Record(key: location.key, version: location.ballot, contentType: .commit, value: value),
+            for: .transaction(id, isCommitted: false), admission: .reserved)
     }
 
     /// Writes the next of the transaction's unwritten records, which are its chunks or its keys.
@@ -193,7 +191,7 @@ extension AtomicCommandCoordinator {
         reportProgress(of: run, &context)
         for record in step {
             context.write(
-                record, for: .transaction(id),
+                record, for: .transaction(id, isCommitted: run.isCommitted),
                 isSingleRecord: stage == .writing && run.records.count == 1,
                 admission: run.admission, level: run.transaction.writeLevel,
                 reservedOn: run.space.granted)
@@ -201,24 +199,13 @@ extension AtomicCommandCoordinator {
     }
 
     /// Handles the outcome of writing the commit record, one of its parts or one of the keys.
-    mutating func run(
+    package mutating func run(
         _ id: UInt64, writing outcome: WriteCoordinator.Outcome, _ context: inout NodeContext,
         _ replica: inout LocalReplica
     ) {
-        guard let isCommitted = transactions[id]?.isCommitted else { return }
-        switch outcome {
-        case .written: break
-        case _ where transactions[id]?.stage == .storingChunks:
-            transactions[id]?.failure = outcome.chunkFailure(context)
-        // Once the transaction has committed, only FLUSHALL can supersede its writes, so this
-        // conflict is not a failure.
-        case .conflict where isCommitted: break
-        case .conflict(_, let isDefinite):
-            let text = "conflict with a concurrent write to one of the transaction's keys"
-            transactions[id]?.failure = Failure(
-                .conflict, cause: text, outcome: isDefinite ? .notApplied : .unknown)
-        case .failed(let quorumFailure):
-            transactions[id]?.failure = quorumFailure.failure(naming: { context.name(of: $0) })
+        let isChunk = transactions[id]?.stage == .storingChunks
+        if let failure = isChunk ? outcome.chunkFailure(context) : outcome.failure(context) {
+            transactions[id]?.failure = failure
         }
         transactions[id]?.outstanding -= 1
         if transactions[id]?.outstanding == 0 { continueWriting(id, &context, &replica) }
@@ -246,15 +233,8 @@ extension AtomicCommandCoordinator {
         case .storingChunks: return commit(id, &context, &replica)
         case .reading, .reserving, .writing, .releasing: break
         }
-        if run.isCommitted, let commit = run.commit { deleteCommitRecords([commit.key], &context) }
+        if run.isCommitted, let commit = run.commit { context.deleteCommitRecords([commit.key]) }
         conclude(id, nil, &context, &replica)
     }
 
-    /// Deletes commit records or their parts, once all keys are written or none will be.
-    func deleteCommitRecords(_ keys: [Key], _ context: inout NodeContext) {
-        for key in keys {
-            let ballot = context.clock.nextBallot(at: context.now.wall)
-            context.write(Record(key, nil, ballot), for: .cleanup)
-        }
-    }
 }

@@ -12,7 +12,7 @@ struct TransactionFollower {
 ///
 /// Followers stay in the `TransactionQueue`, behind their leader. A follower that is dropped from
 /// its group before anything is written therefore starts later like any other transaction.
-extension AtomicCommandCoordinator {
+extension TransactionCoordinator {
     /// Bounds on a group's weight and on the size of its values, which it must read in one step.
     /// A value counts once for each member that accesses it, because all members execute without
     /// a pause for the node's other work.

@@ -48,7 +48,7 @@ extension RunningTransaction {
                 continue
             }
             guard versionWithMissingChunks != versions[key] else {
-                throw AtomicCommandCoordinator.chunkLost(of: key)
+                throw Failure.chunkLost(of: key)
             }
             versionWithMissingChunks = versions[key]
             throw Failure(.conflict, "a chunk was replaced during the read; nothing was written")
@@ -65,7 +65,7 @@ extension RunningTransaction {
     }
 }
 
-extension AtomicCommandCoordinator {
+extension TransactionCoordinator {
     /// Removes the new chunks from the transaction's records and starts writing them. Returns false
     /// if there are none.
     mutating func writeChunks(of id: UInt64, _ context: inout NodeContext) -> Bool {
@@ -81,18 +81,19 @@ extension AtomicCommandCoordinator {
     /// Deletes the chunks that an attempt has made obsolete: those it dropped if it committed, and
     /// those it added if it wrote nothing.
     mutating func deleteObsoleteChunks(
-        of id: UInt64, isCommitted: Bool, _ context: inout NodeContext
+        of id: UInt64, isCommitted: Bool, _ context: inout NodeContext,
+        _ replica: borrowing LocalReplica
     ) {
         guard let chunks = transactions[id]?.chunks else { return }
         transactions[id]?.chunks = TransactionChunkState()
         guard isCommitted else {
             for (key, name) in chunks.added.compactMap({ InternalKey.parseChunk($0.bytes) }) {
-                deleteChunks([name], of: key, &context)
+                replica.deleteChunks([name], of: key, &context)
             }
             return
         }
         for (key, names) in chunks.dropped.sorted(by: { $0.key < $1.key }) {
-            deleteChunks(names, of: key, &context)
+            replica.deleteChunks(names, of: key, &context)
         }
     }
 }

@@ -1,8 +1,33 @@
 package import GrepvineDataTypes
-import GrepvineDistCore
+package import GrepvineDistCore
 import GrepvineStorage
 
-extension AtomicCommandCoordinator {
+/// The component that runs this node's MULTI blocks, scripts and commands on several keys. It locks
+/// their keys with intents, and commits them with a commit record (docs/design/atomic-commands.md).
+package struct TransactionCoordinator {
+    var transactions: [UInt64: RunningTransaction] = [:]
+    var transactionQueue = TransactionQueue()
+    var spaceReservations = SpaceReservations()
+    var commitIDs = CommitIDPool()
+
+    package init() {}
+
+    /// Number of commands, such as BLPOP, that wait for data.
+    package var blockedCount: Int { transactions.values.count(where: \.isBlocked) }
+    package var hasRequestsInFlight: Bool { blockedCount < transactions.count }
+
+    /// A lower bound on the timestamps that the transactions may still write.
+    package var lowestBallot: HybridTimestamp? {
+        transactions.values.flatMap(\.ballots.values).min()?.clock
+    }
+
+    package var hasReady: Bool { transactionQueue.hasReady }
+
+    /// Returns a transaction whose turn has come, for `startQueued`.
+    package mutating func takeReady() -> (id: UInt64, request: RequestID?)? {
+        transactionQueue.takeReady().map { ($0, transactions[$0]?.request) }
+    }
+
     /// Starts a transaction. It ends with an `.atomic` response or a failure or, if it needs the
     /// keys that match a pattern, with an effect that asks the runtime to list them.
     package mutating func run(
@@ -46,7 +71,7 @@ extension AtomicCommandCoordinator {
         guard let run = transactions[id] else { return }
         if run.transaction.blockTimeout == nil {
             guard !run.followsFailure || context.now.instant < run.deadline else {
-                return finishTransaction(id, .failure(Self.queueTimeout), &context, &replica)
+                return finishTransaction(id, .failure(.queueTimeout), &context, &replica)
             }
             let steps = 1 + run.weight / RunningTransaction.maxStepKeys
             transactions[id]?.deadline = context.now.instant + context.timeouts.operation * steps
@@ -91,18 +116,19 @@ extension AtomicCommandCoordinator {
         guard var run = transactions.removeValue(forKey: id) else { return }
         guard !run.unread.isEmpty, run.failure == nil else {
             transactions[id] = run
-            return evaluate(id, &context, &replica)
+            return verifyIntents(of: run, id, &context, &replica)
         }
         // The reads of a single node finish at once, and each further step would nest its calls.
         let isLocal = context.isSoleOwner
         let keys = run.unread.takeStep { isLocal ? 0 : replica.expectedLength(of: $0, context) }
         run.outstanding = keys.count
         if !run.isProbing {
-            let wall = context.now.wall + run.ballotLead(roundTrip: context.nearestRoundTrip)
+            context.takeLead(afterConflicts: run.conflicts)
             for key in keys where !InternalKey.contains(key.bytes) {
-                run.ballots[key] = context.clock.nextBallot(at: wall)
+                run.ballots[key] = context.clock.nextBallot(at: context.now.wall)
             }
             if run.commit == nil, let first = keys.first, let ballot = run.ballots[first] {
+                run.lockedAt = context.now.instant
                 run.commit = CommitRecord.ID(
                     partition: Partition(of: first), index: commitIDs.allocate(), ballot: ballot)
             }
@@ -113,9 +139,25 @@ extension AtomicCommandCoordinator {
             let bound = run.transaction.watched[key]?.removalBound
             context.read(
                 key, under: run.ballots[key],
-                for: .transaction(id, run.commit, removalBound: bound),
+                for: .transaction(id, run.commit, removalBound: bound), isRetry: run.conflicts > 0,
                 until: context.now.instant + context.timeouts.operation)
         }
+    }
+
+    /// Executes a transaction that has read its keys. If that took long, a replica may have ended
+    /// the first intent before the last was granted, and will then have rewritten the key of the
+    /// commit record. That key is read first, because not every transaction writes it.
+    private mutating func verifyIntents(
+        of run: RunningTransaction, _ id: UInt64, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let commit = run.commit, run.ballots.count > 1, run.failure == nil,
+            !context.isSoleOwner,
+            context.now.instant - run.lockedAt > context.timeouts.promise * 3 / 4
+        else { return evaluate(id, &context, &replica) }
+        context.read(
+            commit.key, under: nil, for: .transaction(id, commit, removalBound: nil),
+            until: context.operationDeadline)
     }
 
     /// Keeps the replicas from recovering a large transaction while it performs its next step.
@@ -127,12 +169,19 @@ extension AtomicCommandCoordinator {
     }
 
     /// Handles the outcome of reading one of the transaction's keys.
-    mutating func run(
+    package mutating func run(
         _ id: UInt64, reading key: Key, _ outcome: ReadCoordinator.Outcome,
         _ context: inout NodeContext, _ replica: inout LocalReplica
     ) {
         if case .failed(let quorumFailure) = outcome {
             transactions[id]?.failure = quorumFailure.failure(naming: { context.name(of: $0) })
+        }
+        if InternalKey.contains(key.bytes), let commit = transactions[id]?.commit, key == commit.key
+        {
+            guard outcome.version ?? .zero < commit.ballot else {
+                return retryAfterConflict(id, &context, &replica)
+            }
+            return evaluate(id, &context, &replica)
         }
         // Mutate in place: copying thousands of values once per key would take seconds.
         guard transactions[id]?.recordRead(key, outcome) == true else { return }
@@ -235,7 +284,7 @@ extension AtomicCommandCoordinator {
         _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
-        deleteObsoleteChunks(of: id, isCommitted: failure == nil, &context)
+        deleteObsoleteChunks(of: id, isCommitted: failure == nil, &context, replica)
         if let failure {
             if failure.code == .conflict { return retryAfterConflict(id, &context, &replica) }
             dissolveGroup(ledBy: id)
@@ -254,17 +303,18 @@ extension AtomicCommandCoordinator {
     /// Releases the transaction's locks (intents) on the keys that it does not write, its commit
     /// ID and its reserved memory. A write releases the lock on its own key.
     private mutating func releaseIntents(
-        _ id: UInt64, _ context: inout NodeContext, _ replica: inout LocalReplica
+        _ id: UInt64, willRetry: Bool = false, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
     ) {
         guard let run = transactions[id] else { return }
         // If the replicas reject the write of a single-key transaction, its intent remains.
         let hasWritten = run.isCommitted || run.stage == .writing && run.failure == nil
         let written = hasWritten ? Set(run.records.map(\.key)) : []
         for key in run.ballots.keys.sorted() where !written.contains(key) {
-            releasePromise(run.ballots[key], on: key, &context, &replica)
+            replica.releaseEverywhere(run.ballots[key], on: key, willRetry: willRetry, &context)
         }
         if let commit = run.commit { commitIDs.release(commit.index) }
-        deleteCommitRecords(run.commitParts.map(\.key), &context)
+        context.deleteCommitRecords(run.commitParts.map(\.key))
         spaceReservations.release(run.space)
         transactions[id]?.commitParts = []
         transactions[id]?.space = SpaceClaim()
@@ -279,7 +329,7 @@ extension AtomicCommandCoordinator {
         guard var run = transactions[id] else { return }
         if run.unread.isEmpty { run.unread = ArraySlice(run.ballots.keys.sorted()) }
         for key in run.unread.takeStep(size: { $0.bytes.count }) {
-            releasePromise(run.ballots[key], on: key, &context, &replica)
+            replica.releaseEverywhere(run.ballots[key], on: key, &context)
         }
         if run.unread.isEmpty {
             transactions[id]?.ballots = [:]
@@ -347,6 +397,7 @@ extension AtomicCommandCoordinator {
                 "timed out retrying after conflicts with concurrent writes; nothing was written"
             return finishTransaction(id, .failure(Failure(.conflict, text)), &context, &replica)
         }
+        releaseIntents(id, willRetry: true, &context, &replica)
         transactions[id]?.conflicts += 1
         transactions[id]?.discoveryTime = .zero
         // The backoff is measured in round trips, because distant nodes take longer to resolve a
@@ -406,4 +457,21 @@ extension LocalReplica {
         return context.isOwner(of: partition)
             ? valueLength(of: key, partition) : Self.remoteValueEstimate
     }
+}
+
+/// Allocates the number that forms part of the key of a transaction's commit record. Numbers are
+/// reused, so that deleted commit records leave few tombstones.
+struct CommitIDPool {
+    private var free: [UInt32] = []
+    private var next: UInt32 = 0
+
+    mutating func allocate() -> UInt32 {
+        if let id = free.popLast() { return id }
+        next += 1
+        return next
+    }
+
+    /// Returns a number to the pool. Call this only when no write of the transaction can still be
+    /// applied.
+    mutating func release(_ id: UInt32) { free.append(id) }
 }

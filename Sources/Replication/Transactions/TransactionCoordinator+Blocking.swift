@@ -2,7 +2,7 @@ package import GrepvineDistCore
 import GrepvineStorage
 
 /// Blocking commands such as BLPOP, which are transactions that run again until they find data.
-extension AtomicCommandCoordinator {
+extension TransactionCoordinator {
     /// Pauses a blocking command that found no data. It polls again within 100 ms, or earlier if
     /// one of its keys is written.
     mutating func block(

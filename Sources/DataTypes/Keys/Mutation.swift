@@ -1,0 +1,107 @@
+package import GrepvineDistCore
+
+/// A client's set, delete or change of expiry. Unlike the Redis commands, it has a consistency
+/// level, takes any content type, and writes even if the value stays the same.
+package struct Mutation {
+    package enum Change: Equatable {
+        case set([UInt8], ContentType)
+        case delete
+        case expire
+    }
+
+    /// The reply to a mutation that ran as an atomic command, which is sent as an integer.
+    package struct Effect: OptionSet, Sendable {
+        package static let existed = Effect(rawValue: 1)
+        package static let written = Effect(rawValue: 2)
+
+        package let rawValue: Int64
+
+        package init(rawValue: Int64) { self.rawValue = rawValue }
+    }
+
+    // No command table has these names, so neither a script nor a batch can run them.
+    static let (setName, deleteName, expireName) = (".set", ".delete", ".expire")
+
+    package let change: Change
+    package let expiration: Expiration
+    package let level: Consistency
+
+    package init(_ change: Change, _ expiration: Expiration = .never, level: Consistency) {
+        (self.change, self.expiration, self.level) = (change, expiration, level)
+    }
+
+    /// Whether the record that is written does not depend on the one that it replaces.
+    package var isBlind: Bool { change != .expire && expiration != .keep }
+
+    package func apply(to value: inout StoredValue?, now: WallTime) -> Effect {
+        let expiry: WallTime? =
+            switch expiration {
+            case .never: nil
+            case .keep: value?.expiry
+            case .at(let time): time
+            case .after(let time): now + time
+            }
+        var effect: Effect = value == nil ? [] : .existed
+        switch change {
+        case .set(let bytes, let type):
+            (value, effect) = (StoredValue(bytes, type, expiry: expiry), .existed)
+        case .delete: value = nil
+        case .expire:
+            guard value != nil, expiry != nil || value?.expiry != nil else { return effect }
+            value?.expiry = expiry
+        }
+        if let expiry, expiry <= now { value = nil }
+        return effect.union(.written)
+    }
+}
+
+extension AtomicCommand {
+    /// Encodes a mutation as a name, a header and the value. The header has one byte each for the
+    /// level (1 for ALL), the content type and the kind of expiration, and 8 for its milliseconds.
+    package init(_ mutation: Mutation) {
+        let (name, value, type): (String, [UInt8], ContentType) =
+            switch mutation.change {
+            case .set(let value, let type): (Mutation.setName, value, type)
+            case .delete: (Mutation.deleteName, [], .bytes)
+            case .expire: (Mutation.expireName, [], .bytes)
+            }
+        let (kind, milliseconds): (UInt8, Int64) =
+            switch mutation.expiration {
+            case .never: (0, 0)
+            case .keep: (1, 0)
+            case .at(let time): (2, time.milliseconds)
+            case .after(let time): (3, time.wholeMilliseconds)
+            }
+        var header = ByteWriter(capacity: 11)
+        header.write(UInt8(mutation.level == .all ? 1 : 0))
+        header.write(type.rawValue)
+        header.write(kind)
+        header.write(UInt64(bitPattern: milliseconds))
+        self.init([Array(name.utf8), header.bytes, value])
+    }
+
+    /// The mutation that this command encodes, if any.
+    package var mutation: Mutation? {
+        guard arguments.count == 3, arguments[1].count == 11 else { return nil }
+        let header = arguments[1]
+        let change: Mutation.Change
+        switch name {
+        case Mutation.setName: change = .set(arguments[2], ContentType(rawValue: header[1]))
+        case Mutation.deleteName: change = .delete
+        case Mutation.expireName: change = .expire
+        default: return nil
+        }
+        let milliseconds = header[3...].reversed().reduce(Int64(0)) { $0 << 8 | Int64($1) }
+        let expiration: Expiration =
+            switch header[2] {
+            case 0: .never
+            case 1: .keep
+            case 2: .at(WallTime(milliseconds: milliseconds))
+            default: .after(.milliseconds(milliseconds))
+            }
+        return Mutation(change, expiration, level: header[0] == 1 ? .all : .quorum)
+    }
+
+    /// The level at which the command's result is written: QUORUM or ALL.
+    package var level: Consistency { mutation?.level ?? .quorum }
+}

@@ -1,0 +1,151 @@
+import GrepvineDataTypes
+import GrepvineDistCore
+import GrepvineStorage
+
+/// The chunk reads and writes of one Paxos round on a chunked collection (design decisions 0048 and
+/// 0049).
+struct PaxosRoundChunkState {
+    /// The result of the Paxos phase 1 read of the collection's main record, which lists its
+    /// chunks. It is saved while the chunks are being loaded.
+    var outcome: ReadCoordinator.Outcome?
+    var loaded: [[UInt8]: [UInt8]] = [:]
+    /// Names of the chunks that are being read.
+    var reading: Set<[UInt8]> = []
+    /// Number of chunk writes in flight.
+    var outstanding = 0
+    /// New chunks whose writes have not started. One starts whenever another finishes.
+    var unsent: [(chunk: Record, base: Key)] = []
+    /// The collection's main record, which is written after its new chunks.
+    var mainRecord: Record?
+    /// Names of the chunks that the new main record no longer references.
+    var dropped: [[UInt8]] = []
+    /// Names of the new chunks that replicas may have stored.
+    var added: [[UInt8]] = []
+    /// The failure of a chunk write, if any.
+    var failure: Failure?
+    /// Whether a quorum does not have one of the chunks that the round needs.
+    var isIncomplete = false
+    /// Whether a chunk was evicted, which means that the whole collection was.
+    var isEvicted = false
+}
+
+extension AtomicCommand {
+    /// Applies one command of a round, which reads the chunks that it needs from the local store.
+    ///
+    /// - Parameter reader: The round's reader, which is created for the first chunked value.
+    func apply(
+        to value: inout StoredValue?, of key: Key, _ context: Context,
+        _ reader: inout LocalChunkReader?, _ store: borrowing RecordStore
+    ) -> CommandReply {
+        guard value?.contentType.isChunked == true else { return apply(inBatchTo: &value, context) }
+        let chunks = reader ?? LocalChunkReader()
+        reader = chunks
+        value?.localChunks = chunks
+        return chunks.reading { name in
+            // A spilled chunk is left to `loadChunks`, which verifies it.
+            guard let chunk = store.find(InternalKey.chunk(name, of: key)), !chunk.isTombstone,
+                !chunk.isStub, chunk.contentType.isChunk
+            else { return nil }
+            return store.original(of: chunk).map { Array($0.value) }
+        } during: {
+            apply(inBatchTo: &value, context)
+        }
+    }
+}
+
+extension NodeContext {
+    /// Returns the records that store `value`: any new chunks, followed by the key's main record.
+    func records(of key: Key, _ value: StoredValue?, under ballot: Version) -> [Record] {
+        let split = split(value, of: key, under: ballot)
+        return (split?.chunks ?? []).map { Record($0, ballot) }
+            + [Record(key, split?.value ?? value, ballot)]
+    }
+
+    func split(_ value: StoredValue?, of key: Key, under ballot: Version)
+        -> ChunkedList.ChunkedWrite?
+    {
+        value.flatMap {
+            ChunkedList.splitIntoChunks($0, of: key, under: ballot, size: limits.chunkSize)
+        }
+    }
+}
+
+extension Record {
+    init(_ chunk: ChunkedList.NewChunk, _ ballot: Version) {
+        self.init(
+            key: chunk.key, version: ballot, contentType: chunk.contentType, value: chunk.text)
+    }
+
+    /// Returns the names of the chunks that `old` lists and that this record, which replaces it,
+    /// does not.
+    func chunksDropped(from old: StoredValue?) -> [[UInt8]] {
+        guard let old, old.contentType.isChunked else { return [] }
+        return contentType.isChunked
+            ? ChunkedList.names(in: old.bytes, missingFrom: value)
+            : ChunkedList.names(in: old.bytes)
+    }
+}
+
+extension WriteCoordinator.Outcome {
+    /// Whether the write of a new chunk has or may have reached a quorum.
+    var mayHaveStored: Bool {
+        switch self {
+        case .written: true
+        case .conflict(_, let isDefinite): !isDefinite
+        case .failed(let failure): !failure.isDefinite
+        }
+    }
+
+    /// The failure of the commands that produced a write; nil if it succeeded. It has no version,
+    /// because a client cannot retry its own command under the version of a whole round.
+    func failure(_ context: borrowing NodeContext) -> Failure? {
+        switch self {
+        case .written: return nil
+        case .conflict(let newer, let isDefinite):
+            let cause = "conflict with a concurrent write (version \(newer))"
+            return Failure(.conflict, cause: cause, outcome: isDefinite ? .notApplied : .unknown)
+        case .failed(let quorumFailure):
+            let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            return failure.isDefinite
+                ? failure : Failure(failure.code, cause: failure.cause, outcome: .unknown)
+        }
+    }
+
+    /// The failure of a command whose new chunk was not stored; nil if it was. No record references
+    /// the chunk yet, so the command has had no effect.
+    func chunkFailure(_ context: borrowing NodeContext) -> Failure? {
+        failure(context)?.with(.notApplied)
+    }
+}
+
+extension LocalReplica {
+    /// This replica's copy of a chunk. A chunk is never written twice, so any copy is current.
+    mutating func localChunk(
+        _ name: [UInt8], of key: Key, _ context: inout NodeContext
+    ) -> [UInt8]? {
+        // The name may come from a client. With a slash, it could name a chunk of another key.
+        guard !name.contains(UInt8(ascii: "/")) else { return nil }
+        let stored = loadRecord(
+            InternalKey.chunk(name, of: key), Partition(of: key), &context)
+        guard let stored, stored.kind == .value, stored.contentType.isChunk else { return nil }
+        return stored.value
+    }
+
+    /// Deletes chunks that their collection no longer references, except those that are pinned.
+    func deleteChunks(_ names: [[UInt8]], of collection: Key, _ context: inout NodeContext) {
+        for name in names where !pinnedChunks.mustKeep(name, of: collection) {
+            let chunk = InternalKey.chunk(name, of: collection)
+            let ballot = context.clock.nextBallot(at: context.now.wall)
+            context.write(Record(chunk, nil, ballot), for: .cleanup, admission: .removal)
+        }
+    }
+}
+
+extension Failure {
+    static func chunkLost(of collection: Key) -> Failure {
+        Failure(
+            .dataLoss,
+            "a chunk of the collection '\(collection)' is missing on its replicas (delete the key"
+                + " or restore it from a backup); nothing was written")
+    }
+}

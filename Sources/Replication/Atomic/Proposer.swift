@@ -1,0 +1,781 @@
+import GrepvineDataTypes
+package import GrepvineDistCore
+package import GrepvineStorage
+import GrepvineTransport
+
+/// The Paxos proposer for atomic commands (docs/design/atomic-commands.md). It runs one round at a
+/// time for each key, and batches the commands that arrive meanwhile.
+///
+/// In phase 1 (prepare), a majority of the key's replicas return their record and promise to accept
+/// no version below the ballot. In phase 2 (accept), the new record is sent to all replicas as an
+/// ordinary write whose version is the ballot. No other write can therefore come between a
+/// command's read and its write (rules C1, C2).
+package struct Proposer {
+    private(set) var queues: CommandQueues
+    /// Number of commands that are queued or in a round.
+    package private(set) var count = 0
+    /// The memory in bytes that rounds hold for the local copies with which they have started.
+    private(set) var localCopyBytes = 0
+    /// A buffer that is reused for each item of a batch frame.
+    private var scratch = ByteWriter()
+    /// The first request ID of each recent frame with forwarded commands, remembered so that a
+    /// duplicated frame is executed only once.
+    private var received: Set<ForwardedCommandID> = []
+    private var receivedBefore: Set<ForwardedCommandID> = []
+    private var nextRotation = Instant.start
+
+    /// - Parameter seed: The seed for hashing keys.
+    init(seed: UInt64) { queues = CommandQueues(seed: seed) }
+
+    /// A lower bound on the timestamps that the rounds in flight may write.
+    package var lowestBallot: HybridTimestamp? {
+        queues.all.compactMap(\.round?.ballot).min()?.clock
+    }
+
+    func hasRound(on key: Key) -> Bool { queues[key]?.round != nil }
+
+    package mutating func releaseSpareCapacity() { queues.releaseSpareCapacity() }
+
+    /// Whether a queue may start a round.
+    package var hasReady: Bool { queues.hasReady }
+
+    /// Returns the next queue that may start a round.
+    package mutating func takeReady(_ store: borrowing RecordStore) -> CommandQueue? {
+        queues.takeReady(store)
+    }
+
+    // MARK: Rounds
+
+    mutating func propose(
+        _ queued: QueuedCommand, on key: Key, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard context.isSoleOwner || context.time.isKnown else {
+            return sendReply(
+                queued.requester, .failure(NodeContext.timeUnknown), &context)
+        }
+        guard count < context.limits.maxPendingOperations else {
+            context.metrics.overloaded += 1
+            return sendReply(queued.requester, .failure(Self.tooManyCommands), &context)
+        }
+        guard !replica.lacksSpace(for: queued.command, on: key, context) else {
+            context.metrics.overloaded += 1
+            let failure = context.outOfSpace
+            return sendReply(queued.requester, .failure(failure), &context)
+        }
+        count += 1
+        queues.append(queued, on: key, replica.store)
+        guard let span = context.currentSpan, let queue = queues[key] else { return }
+        if queue.span?.isOpen != true { queue.span = span.successor }
+    }
+
+    /// Starts the next Paxos round of a queue, unless a round is in flight or the queue is backing
+    /// off. A round that finishes immediately marks the queue as ready again, so the node drains a
+    /// long queue in a loop, without recursion.
+    ///
+    /// - Returns: The round's read, which must start before the local replica changes.
+    package mutating func startRound(
+        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> QuorumReadRequest? {
+        queue.isReady = false
+        guard queue.round == nil, !queue.isBackingOff else { return nil }
+        if context.slice.isOver {
+            for queued in queue.waiting.prefix(CommandQueue.maxBatchSize)
+            where replica.mayBeSlow(queued.command, on: queue.key) {
+                queue.isReady = true
+                context.postpone(.roundDue(queue))
+                return nil
+            }
+        }
+        let size = queue.nextBatchSize(isShortOfSpace: replica.store.isShortOfSpace)
+        let round = queue.beginRound(of: size)
+        context.takeLead(afterConflicts: queue.conflicts)
+        dropLateCommands(of: round, &context)
+        guard !round.batch.isEmpty else {
+            queue.endRound()
+            queues.advance(queue)
+            return nil
+        }
+        for queued in round.batch where queued.command.isNoOp {
+            let limit = queued.command.fenceLimit
+            round.fenceLimit = max(round.fenceLimit, limit ?? .zero)
+            if limit == nil { round.rewrites = true }
+        }
+        plan(round, of: queue, &context, &replica)
+        reportLargeRound(of: queue, &context)
+        return QuorumReadRequest(
+            key: queue.key, ballot: round.ballot,
+            purpose: .atomic(rewrites: round.rewrites), atLeast: .zero,
+            deadline: round.deadline, localCopy: round.localCopy.map { ($0.version, queue) },
+            isRetry: queue.conflicts > 0)
+    }
+
+    /// Fails the commands of a new round that have timed out, or whose `maxBallot` the round's
+    /// ballot could exceed (rule C6).
+    private mutating func dropLateCommands(
+        of round: CommandQueue.Round, _ context: inout NodeContext
+    ) {
+        round.batch.removeAll { queued in
+            let hasTimedOut = queued.deadline <= context.now.instant
+            guard hasTimedOut || queued.maxBallot <= context.clockForClients else { return false }
+            sendReply(
+                queued.requester, .failure(hasTimedOut ? .queueTimeout : .lateCommand), &context)
+            count -= 1
+            return true
+        }
+    }
+
+    /// Keeps the replicas from taking the promise of a large round for abandoned. They would
+    /// otherwise preempt every attempt that takes more than a second.
+    private func reportLargeRound(of queue: CommandQueue, _ context: inout NodeContext) {
+        guard let round = queue.round, let ballot = round.ballot,
+            round.batch.reduce(queue.chunkBytesLoaded, { $0 + $1.command.size })
+                > CommandQueue.largeRoundSize
+        else { return }
+        let partition = queue.hash.partition
+        let id = CommitRecord.ID(round: ballot, in: partition)
+        for owner in context.topology?.owners(of: partition) ?? [] where owner != context.id {
+            _ = context.send(TransactionProgressMessage(id), 0, to: owner)
+        }
+    }
+
+    /// Handles the outcome of phase 1. If `rewrites`, the value is safe only under the ballot.
+    package mutating func handleRead(
+        _ outcome: ReadCoordinator.Outcome, of key: Key, rewrites: Bool,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        if rewrites { queues[key]?.round?.rewrites = true }
+        continueRound(on: key, reading: outcome, &context, &replica)
+    }
+
+    /// Continues a round whose phase 1 has found the version of its local copy on a quorum.
+    package mutating func confirmLocalCopy(
+        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let round = queue.round, let copy = takeLocalCopy(of: round) else { return }
+        switch copy.result {
+        case .unchanged:
+            replica.releaseEverywhere(round.ballot, on: queue.key, &context)
+            finishRound(of: queue, .atomic(.ok, copy.version), &context)
+        case .write(let request):
+            context.events.append(.accept(request))
+        case .open(let outcome, let earlier):
+            let result = earlier ?? evaluate(round, on: queue.key, outcome, &context, &replica)
+            continueRound(round, of: queue, with: result, outcome, &context, &replica)
+        }
+    }
+
+    /// Continues a round after phase 1, and applies its commands to the value that was read.
+    private mutating func continueRound(
+        on key: Key, reading outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let queue = queues[key], let round = queue.round else { return }
+        if case .failed(let quorumFailure) = outcome {
+            _ = takeLocalCopy(of: round)
+            let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            return abortRound(of: queue, failure, &context, &replica)
+        }
+        if !round.rewrites, round.localCopy?.matches(outcome) == true {
+            return confirmLocalCopy(of: queue, &context, &replica)
+        }
+        _ = takeLocalCopy(of: round)
+        let result = evaluate(round, on: key, outcome, &context, &replica)
+        continueRound(round, of: queue, with: result, outcome, &context, &replica)
+    }
+
+    /// Starts phase 2 if the commands have changed the value. Commands that were expected only to
+    /// read use a plain quorum read instead of a prepare; if they write after all, the round
+    /// restarts with a prepare.
+    private mutating func continueRound(
+        _ round: CommandQueue.Round, of queue: CommandQueue, with result: CommandQueue.Evaluation,
+        _ outcome: ReadCoordinator.Outcome, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let key = queue.key
+        if let missing = result.after?.missingChunks, !missing.isEmpty {
+            return loadChunks(missing, of: key, outcome, &context, &replica)
+        }
+        if round.replies.count < round.batch.count {
+            queue.waiting.insert(contentsOf: round.batch[round.replies.count...], at: 0)
+            round.batch.removeSubrange(round.replies.count...)
+        }
+        guard result.hasChanged || round.chunks.isEvicted || round.rewrites || result.isBelowFence
+        else {
+            replica.releaseEverywhere(round.ballot, on: key, &context)
+            return finishRound(of: queue, .atomic(.ok, result.version), &context)
+        }
+        guard let ballot = round.ballot else {
+            queue.needsPromise = true
+            return requeueRound(key)
+        }
+        if !result.hasChanged, result.after != nil {
+            context.events.append(.rewritten(version: ballot, original: result.version))
+        }
+        round.admission = WriteAdmission(of: round.batch, from: result.before, to: result.after)
+        write(result.after, replacing: result.before, on: key, under: ballot, &context)
+    }
+
+    /// Replies to the commands of a round whose write a quorum has accepted.
+    package mutating func finishAcceptedRound(
+        of queue: CommandQueue, _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let round = queue.round, let ballot = round.ballot else { return }
+        if round.usesChunks { replica.deleteChunks(round.chunks.dropped, of: queue.key, &context) }
+        finishRound(of: queue, .atomic(.ok, ballot), &context)
+    }
+
+    /// Handles the outcome of phase 2.
+    package mutating func handleWrite(
+        _ outcome: WriteCoordinator.Outcome, of queue: CommandQueue, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let failure = outcome.failure(context) else {
+            return finishAcceptedRound(of: queue, &context, &replica)
+        }
+        guard !failure.isDefinite else { return abortRound(of: queue, failure, &context, &replica) }
+        finishRound(of: queue, .failure(failure), &context)
+    }
+
+    /// Ends a round that has had no effect and never will. After a conflict it is tried again.
+    private mutating func abortRound(
+        of queue: CommandQueue, _ failure: Failure, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        guard let round = queue.round else { return }
+        let willRetry = failure.code == .conflict
+        replica.deleteChunks(round.chunks.added, of: queue.key, &context)
+        replica.releaseEverywhere(round.ballot, on: queue.key, willRetry: willRetry, &context)
+        guard !willRetry else { return backOff(queue.key, &context) }
+        finishRound(of: queue, .failure(failure), &context)
+    }
+
+    private mutating func finishRound(
+        _ key: Key, _ response: Response, _ context: inout NodeContext
+    ) {
+        if let queue = queues[key] { finishRound(of: queue, response, &context) }
+    }
+
+    /// Finishes the round and sends each command its own reply, or the shared failure if the round
+    /// failed.
+    private mutating func finishRound(
+        of queue: CommandQueue, _ response: Response, _ context: inout NodeContext
+    ) {
+        guard let round = queue.round else { return }
+        if queue.shouldSplitRound(after: response) { return requeueRound(queue.key) }
+        if !InternalKey.isSystemRecord(queue.key.bytes) {
+            context.metrics.atomicCommands += UInt64(round.batch.count)
+        }
+        for index in round.batch.indices {
+            let requester = round.batch[index].requester
+            if case .atomic(_, let version) = response {
+                let version = round.version(ofCommand: index, below: version)
+                sendReply(requester, .atomic(round.replies[index], version), &context)
+            } else {
+                sendReply(requester, response, &context)
+            }
+        }
+        count -= round.batch.count
+        queue.endRound()
+        (queue.needsPromise, queue.conflicts, queue.chunkBytesLoaded) = (false, 0, 0)
+        queues.advance(queue)
+    }
+
+    /// Abandons the round and returns its commands to the front of the queue.
+    private mutating func requeueRound(_ key: Key) {
+        guard let queue = queues[key], let round = queue.round else { return }
+        if !round.chunks.loaded.isEmpty {
+            queue.chunkBytesLoaded += round.chunks.loaded.values.reduce(0) { $0 + $1.count }
+        }
+        queue.waiting.insert(contentsOf: round.batch, at: 0)
+        queue.endRound()
+        queues.markReady(queue)
+    }
+
+    /// Retries a preempted round after a randomised exponential backoff of 1 to 64 ms.
+    private mutating func backOff(_ key: Key, _ context: inout NodeContext) {
+        guard let queue = queues[key] else { return }
+        context.metrics.atomicCommandRetries += 1
+        (queue.needsPromise, queue.isBackingOff) = (true, true)
+        queue.conflicts += 1
+        requeueRound(key)
+        let backoff = Backoff(from: .milliseconds(1), to: .milliseconds(64))
+        let maxDelay = backoff.delay(doublings: queue.conflicts).wholeMilliseconds
+        let delay = Int64(FastHash.fold(context.nextID(), context.clock.origin) % UInt64(maxDelay))
+        context.schedule(.atomicCommandRetry(key), after: .milliseconds(1 + delay))
+    }
+
+    package mutating func endBackoff(_ key: Key) {
+        guard let queue = queues[key], queue.isBackingOff else { return }
+        queue.isBackingOff = false
+        queues.markReady(queue)
+    }
+
+    private static let tooManyCommands = Failure(
+        .overloaded, "too many atomic commands are pending on this node; nothing was written")
+
+    // MARK: Evaluation
+
+    // The proposer applies the commands to its own copy before phase 1, which shows whether the
+    // round needs a promise. If phase 1 returns the same version, the commands run only once.
+
+    /// Sets the local copy of a new round, and gives the round a ballot unless the copy shows that
+    /// the commands change nothing. A wrong prediction costs one round trip.
+    private mutating func plan(
+        _ round: CommandQueue.Round, of queue: CommandQueue, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        let mayWrite = round.batch.contains(where: \.command.mayWrite)
+        // The orphan collector deletes the chunks of a collection that is replaced unread.
+        let isBlind = round.batch.allSatisfy { $0.command.mutation?.isBlind == true }
+        guard isBlind || mayKeepLocalCopy(for: queue, context, replica),
+            let stored = replica.localCopy(of: queue.key, queue.hash, withValue: !isBlind, &context)
+        else { return assignBallot(to: round, if: mayWrite || queue.needsPromise, &context) }
+        var copy = CommandQueue.LocalCopy(stored)
+        if case .value(let record) = stored { copy.size = record.value.count }
+        if mayWrite, round.batch.reduce(0, { $0 + $1.command.size }) <= Self.maxLocalCopySize {
+            let result = evaluate(round, on: queue.key, stored, &context, &replica)
+            let needsRewrite =
+                round.rewrites || result.isBelowFence
+                || result.after?.missingChunks.isEmpty == false
+            assignBallot(
+                to: round, if: result.hasChanged || needsRewrite || queue.needsPromise, &context)
+            // A short command such as SETRANGE can have a large result.
+            copy.size += (result.after?.bytes.count ?? 0) + queue.chunkBytesLoaded
+            for reply in round.replies { copy.size += reply.footprint }
+            if needsRewrite || round.replies.count < round.batch.count {
+                copy.result = .open(stored, result)
+            } else if result.hasChanged {
+                let write = singleWrite(of: result, in: round, of: queue, context)
+                copy.result = write.map { .write($0) } ?? .open(stored, result)
+            }
+        } else {
+            assignBallot(to: round, if: mayWrite || queue.needsPromise, &context)
+            copy.result = .open(stored, nil)
+        }
+        localCopyBytes += copy.size
+        round.localCopy = copy
+    }
+
+    private func assignBallot(
+        to round: CommandQueue.Round, if isNeeded: Bool, _ context: inout NodeContext
+    ) {
+        if isNeeded { round.ballot = context.clock.nextBallot(at: context.now.wall) }
+    }
+
+    /// Returns phase 2 of a round that neither drops nor adds chunks; nil for any other round.
+    private func singleWrite(
+        of result: CommandQueue.Evaluation, in round: CommandQueue.Round, of queue: CommandQueue,
+        _ context: borrowing NodeContext
+    ) -> AcceptRequest? {
+        guard let ballot = round.ballot, result.before?.contentType.isChunked != true,
+            context.split(result.after, of: queue.key, under: ballot) == nil
+        else { return nil }
+        return AcceptRequest(
+            Record(queue.key, result.after, ballot), for: .atomic(queue), isSingleRecord: true,
+            replies: round.forwardedReplies,
+            admission: WriteAdmission(of: round.batch, from: result.before, to: result.after),
+            level: round.level)
+    }
+
+    /// Maximum size in bytes of a value, and of a round's commands, that are held through phase 1.
+    private static let maxLocalCopySize = ReadPath.maxFastPathValueSize
+
+    private func mayKeepLocalCopy(
+        for queue: CommandQueue, _ context: borrowing NodeContext, _ replica: borrowing LocalReplica
+    ) -> Bool {
+        guard localCopyBytes < context.limits.maxPendingBytes / 8 else { return false }
+        return !replica.store.hasLargeRecords
+            || queue.key.bytes.withUnsafeBytes {
+                replica.store.find($0, queue.hash)?.valueLength ?? 0 <= Self.maxLocalCopySize
+            }
+    }
+
+    /// Removes the local copy from a round whose phase 1 has ended.
+    private mutating func takeLocalCopy(of round: CommandQueue.Round) -> CommandQueue.LocalCopy? {
+        localCopyBytes -= round.localCopy?.size ?? 0
+        return round.localCopy.take()
+    }
+
+    /// Applies the round's commands to the outcome of a read, and stores their replies.
+    private mutating func evaluate(
+        _ round: CommandQueue.Round, on key: Key, _ outcome: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> CommandQueue.Evaluation {
+        var value: StoredValue?
+        if case .value(let record) = outcome { value = StoredValue(record) }
+        if round.usesChunks { value?.loadedChunks = round.chunks.loaded }
+        var result = CommandQueue.Evaluation(
+            version: outcome.storedVersion, before: value,
+            after: round.usesChunks && round.chunks.isEvicted ? nil : value)
+        round.replies.removeAll(keepingCapacity: true)
+        result.hasChanged = apply(
+            round, on: key, to: &result.after, result.version, &context, &replica)
+        result.isBelowFence = result.version < round.fenceLimit
+        return result
+    }
+
+    /// Returns whether the commands have changed the value.
+    private mutating func apply(
+        _ round: CommandQueue.Round, on key: Key, to value: inout StoredValue?, _ version: Version,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) -> Bool {
+        let batch = round.batch
+        var commandContext = AtomicCommand.Context(
+            now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version,
+            maxReplySize: context.limits.maxReplySize
+        ).on(key)
+        let before = value
+        var missingChunks = StoredValue.MissingChunkCollector(value)
+        var localChunks: LocalChunkReader?
+        value?.prepare(forCommands: batch.count)
+        var replySize = 0
+        // A round writes even if its changes cancel out, because only a write tells the replicas
+        // that a forwarded command has run (rule C6).
+        let mayCancelOut = batch.count > 1 && batch.contains(where: \.isForwarded)
+        let prepared = mayCancelOut ? value : nil
+        var hasChanged = false
+        var lastMutation: (index: Int, value: StoredValue?)?
+        let end = batch.count > 1 ? context.slice.clock() + TimeSlice.length : Int64.max
+        for queued in batch {
+            // Comparing with `prepared` first is cheap while both have the same representation.
+            if mayCancelOut, !hasChanged { hasChanged = value != prepared && value != before }
+            // The remaining commands run in a later round, after these replies have been sent.
+            replySize += round.replies.last?.footprint ?? 0
+            guard replySize < context.limits.maxUnencodedReplyBytes else { break }
+            if !round.replies.isEmpty, context.slice.clock() >= end { break }
+            let command = queued.command
+            if let read = CollectionPageRequest(command) {
+                // This collection read is concurrent with the other commands of the batch, so it
+                // may see the value from before any of them ran.
+                var source = before
+                round.replies.append(
+                    replica.reply(to: read, on: key, from: &source, version, &context))
+                missingChunks.collect(from: &source)
+                continue
+            }
+            if let mutation = command.mutation {
+                let effect = mutation.apply(to: &value, now: context.now.wall)
+                if effect.contains(.written) {
+                    (hasChanged, lastMutation) = (true, (round.replies.count, value))
+                }
+                round.replies.append(.integer(effect.rawValue))
+                continue
+            }
+            commandContext.microseconds = context.nextMicroseconds()
+            if command.hasVersionCondition, hasChanged || value != before {
+                commandContext.version = nil
+            }
+            var isDelete = false
+            if command.isScript {
+                round.replies.append(
+                    command.runScript(
+                        on: key, value: &value, isDelete: &isDelete, commandContext, &context,
+                        &replica))
+            } else {
+                round.replies.append(
+                    command.apply(to: &value, of: key, commandContext, &localChunks, replica.store))
+            }
+            missingChunks.collect(from: &value)
+            // A new fence changes no value, and neither does a delete that replaces one (rule C7).
+            if value == nil, let reply = round.replies.last,
+                command.isFill(replying: reply)
+                    || version.mayBeFence && (isDelete || command.isDelete(replying: reply))
+            {
+                hasChanged = true
+            }
+            guard command.hasPrecondition, let reply = round.replies.last, reply != .null else {
+                continue
+            }
+            // An equal value gets a new version too, so that only one writer can use a version.
+            if value != nil, case .array(let results) = reply, results.last == .ok {
+                hasChanged = true
+            }
+            // The round's version becomes this command's ETag, so no other change may follow.
+            break
+        }
+        if let localChunks { queues[key]?.chunkBytesLoaded = localChunks.bytesRead }
+        guard !missingChunks.rollBackIfNeeded(&value) else { return false }
+        // Encode the value once, for both the comparison and the write.
+        value?.cacheEncoding()
+        round.overwritten = lastMutation.map { $0.index + ($0.value == value ? 0 : 1) } ?? 0
+        return hasChanged || value != before
+    }
+
+    // MARK: Chunks
+
+    /// Loads the chunks of a large collection that a command needs, locally or with quorum reads,
+    /// and then evaluates all commands of the Paxos round again.
+    private mutating func loadChunks(
+        _ names: [[UInt8]], of collection: Key, _ outcome: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let deadline = queues[collection]?.round?.deadline else { return }
+        var missing: [[UInt8]] = []
+        for name in names {
+            if let chunk = replica.localChunk(name, of: collection, &context) {
+                queues[collection]?.round?.chunks.loaded[name] = chunk
+            } else {
+                missing.append(name)
+            }
+        }
+        guard !missing.isEmpty else {
+            return continueRound(on: collection, reading: outcome, &context, &replica)
+        }
+        queues[collection]?.round?.chunks.outcome = outcome
+        queues[collection]?.round?.chunks.reading = Set(missing)
+        for name in missing {
+            context.read(
+                InternalKey.chunk(name, of: collection), under: nil,
+                for: .chunk(collection, name),
+                until: deadline)
+        }
+    }
+
+    package mutating func handleChunkRead(
+        _ name: [UInt8], of collection: Key, _ found: ReadCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        // The read may belong to an earlier round, which has failed.
+        guard let state = queues[collection]?.round?.chunks, let outcome = state.outcome,
+            queues[collection]?.round?.chunks.reading.remove(name) != nil
+        else { return }
+        switch found {
+        case .value(let record): queues[collection]?.round?.chunks.loaded[name] = record.value
+        case .failed(let quorumFailure):
+            replica.releaseEverywhere(queues[collection]?.round?.ballot, on: collection, &context)
+            let failure = quorumFailure.failure(naming: { context.name(of: $0) })
+            return finishRound(collection, .failure(failure), &context)
+        case .evicted: queues[collection]?.round?.chunks.isEvicted = true
+        case .tombstone, .expired, .absent:
+            queues[collection]?.round?.chunks.isIncomplete = true
+            // Another node deleted the chunk before it received the pin. Removing the pin makes the
+            // reader restart. The missing chunk is data loss only if the current root lists it.
+            if replica.pinnedChunks.unpin(name, of: collection), case .value(let root) = outcome,
+                !ChunkedList.names(in: root.value).contains(name)
+            {
+                queues[collection]?.versionWithMissingChunks = nil
+            }
+        }
+        guard let round = queues[collection]?.round, round.chunks.reading.isEmpty else { return }
+        guard round.chunks.isIncomplete, !round.chunks.isEvicted else {
+            return continueRound(on: collection, reading: outcome, &context, &replica)
+        }
+        replica.releaseEverywhere(round.ballot, on: collection, &context)
+        // Another writer may have replaced the chunk after the main record was read, so restart the
+        // round. If the main record is then unchanged, the chunk is lost.
+        guard queues[collection]?.versionWithMissingChunks == outcome.version else {
+            queues[collection]?.versionWithMissingChunks = outcome.version
+            return requeueRound(collection)
+        }
+        finishRound(collection, .failure(Failure.chunkLost(of: collection)), &context)
+    }
+
+    /// Starts phase 2 by writing the round's result. The new chunks of a chunked collection are
+    /// written before its main record.
+    ///
+    /// - Parameter old: The value before the round, used to find the chunks that are dropped.
+    private mutating func write(
+        _ value: StoredValue?, replacing old: StoredValue?, on key: Key, under ballot: Version,
+        _ context: inout NodeContext
+    ) {
+        guard let queue = queues[key] else { return }
+        let split = context.split(value, of: key, under: ballot)
+        let mainRecord = Record(key, split?.value ?? value, ballot)
+        let dropped = mainRecord.chunksDropped(from: old)
+        queues[key]?.round?.chunks.dropped = dropped
+        // A chunk of unknown origin replaces a dropped one, or has elements of the main record.
+        var records = (split?.chunks ?? []).map { chunk in
+            let base = (chunk.origin ?? dropped.first).map { InternalKey.chunk($0, of: key) }
+            return (chunk: Record(chunk, ballot), base: base ?? key)
+        }
+        let admission = queues[key]?.round?.admission ?? .ordinary
+        guard !records.isEmpty else {
+            return context.write(
+                mainRecord, for: .atomic(queue), isSingleRecord: true,
+                replies: queues[key]?.round?.forwardedReplies ?? [], admission: admission,
+                level: queue.round?.level ?? .quorum)
+        }
+        queues[key]?.round?.chunks.mainRecord = mainRecord
+        // Chunks that do not fit into a peer's output buffer would be dropped.
+        var (space, count) = (context.limits.maxPeerOutputBytes / 4, 0)
+        while space >= 0, let (chunk, base) = records.popLast() {
+            context.write(chunk, for: .chunk(chunk.key, ballot), admission: admission, base: base)
+            (space, count) = (space - chunk.key.bytes.count - chunk.value.count, count + 1)
+        }
+        queues[key]?.round?.chunks.outstanding = count
+        queues[key]?.round?.chunks.unsent = records
+    }
+
+    package mutating func handleChunkWrite(
+        _ ballot: Version, of chunk: Key, _ outcome: WriteCoordinator.Outcome,
+        _ context: inout NodeContext, _ replica: inout LocalReplica
+    ) {
+        guard let (collection, name) = InternalKey.parseChunk(chunk.bytes),
+            queues[collection]?.round?.ballot == ballot
+        else { return }
+        if outcome.mayHaveStored { queues[collection]?.round?.chunks.added.append(name) }
+        if let failure = outcome.chunkFailure(context) {
+            queues[collection]?.round?.chunks.failure = failure
+            queues[collection]?.round?.chunks.unsent = []
+        }
+        if let (next, base) = queues[collection]?.round?.chunks.unsent.popLast() {
+            let admission = queues[collection]?.round?.admission ?? .ordinary
+            return context.write(
+                next, for: .chunk(next.key, ballot), admission: admission, base: base)
+        }
+        queues[collection]?.round?.chunks.outstanding -= 1
+        guard let queue = queues[collection], let round = queue.round,
+            round.chunks.outstanding == 0,
+            let record = round.chunks.mainRecord
+        else { return }
+        if let failure = round.chunks.failure {
+            return abortRound(of: queue, failure, &context, &replica)
+        }
+        context.write(
+            record, for: .atomic(queue), isSingleRecord: true, replies: round.forwardedReplies,
+            admission: round.admission, level: round.level)
+    }
+
+    // MARK: Forwarded commands and replies
+
+    /// Queues the commands that another node has forwarded, even if this node would itself choose
+    /// another proposer. Returns false if the body is malformed.
+    package mutating func handleForwardBatch(
+        _ body: UnsafeRawBufferPointer, from peer: NodeID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) -> Bool {
+        guard body.count >= 8 else { return false }
+        guard isNew(frame: body.word(at: 0), from: peer, context) else { return true }
+        var reader = BatchItemReader(body)
+        var previous = AtomicCommand.noOp
+        while reader.remaining > 0 {
+            guard let id = reader.word(),
+                let item = ForwardBatchMessage.Item(from: &reader, after: previous)
+            else { return false }
+            previous = item.command
+            handleForward(item, ForwardedCommandID(node: peer, requestID: id), &context, &replica)
+        }
+        return true
+    }
+
+    /// Records a frame with forwarded commands. Returns false if it is a duplicate.
+    private mutating func isNew(
+        frame requestID: UInt64, from peer: NodeID, _ context: borrowing NodeContext
+    ) -> Bool {
+        let now = context.now.instant
+        if nextRotation <= now {
+            (receivedBefore, received) = (received, [])
+            // A duplicate of a frame is not delayed for longer than this.
+            nextRotation = now + context.timeouts.operation * 2
+        }
+        let messageID = ForwardedCommandID(node: peer, requestID: requestID)
+        return !receivedBefore.contains(messageID) && received.insert(messageID).inserted
+    }
+
+    private mutating func handleForward(
+        _ item: ForwardBatchMessage.Item, _ id: ForwardedCommandID, _ context: inout NodeContext,
+        _ replica: inout LocalReplica
+    ) {
+        // A process that resumes after a pause has only the sender's time, which is accurate to the
+        // clock skew, to tell that buffered commands are old.
+        let age = max(0, context.now.wall.milliseconds - item.sentAt.wall.milliseconds)
+        guard item.timeout > age else { return }
+        let end = Instant(
+            nanoseconds: context.now.instant.nanoseconds + (Int64(item.timeout) - age) * 1_000_000)
+        var queued = QueuedCommand(
+            item.command, for: .peer(id), until: min(end, context.operationDeadline))
+        queued.maxBallot = item.maxBallot
+        if let span = context.keepServerSpan() {
+            span.deadline = queued.deadline + context.timeouts.operation
+            context.spans.register(span, as: .served(CallID(.forward, id.requestID), for: id.node))
+        }
+        // A node that has just lost the partition proposes too, which is faster than a rejection.
+        guard context.routes.maxOwnerCount > 0,
+            context.clock.observe(item.sentAt, at: context.now.wall)
+        else {
+            let cause =
+                "the command was forwarded to a node that lacks the topology or the cluster time"
+            return sendReply(
+                .peer(id), .failure(Failure(.unavailable, cause: cause, outcome: .notApplied)),
+                &context)
+        }
+        propose(queued, on: item.key, &context, &replica)
+    }
+
+    mutating func sendReply(
+        _ requester: QueuedCommand.Requester, _ response: Response, _ context: inout NodeContext
+    ) {
+        switch requester {
+        case .client(let request): context.reply(response, to: request)
+        case .clients(let requests): reply(response, toEachOf: requests, &context)
+        case .peer(let id): reply(response, to: id.requestID, of: id.node, &context)
+        case .write(let client): client.finish(with: response, &context)
+        case .systemRecord(let request, let id):
+            context.reply(request.response(from: response, context), to: id)
+        case .computeLease(let id):
+            guard case .atomic(let reply, _) = response else {
+                return context.reply(response, to: id)
+            }
+            context.reply(.atomic(reply, .zero), to: id)
+        case .transactionRecovery, .orphanCheck, .fence:
+            context.events.append(.commandFinished(requester, response))
+        case .none: break
+        }
+    }
+
+    /// Distributes the replies of a pipelined batch to its requests. If the batch failed, every
+    /// request receives the failure.
+    private mutating func reply(
+        _ response: Response, toEachOf requests: [RequestID], _ context: inout NodeContext
+    ) {
+        guard case .atomic(.array(let replies), let version) = response,
+            replies.count == requests.count
+        else {
+            for request in requests { context.reply(response, to: request) }
+            return
+        }
+        for (reply, request) in zip(replies, requests) {
+            context.reply(.atomic(reply, version), to: request)
+        }
+    }
+
+    /// Sends the response to a command that `node` has forwarded.
+    private mutating func reply(
+        _ response: Response, to requestID: UInt64, of node: NodeID, _ context: inout NodeContext
+    ) {
+        guard let span = context.spans.served(CallID(.forward, requestID), for: node) else {
+            return send(response, to: requestID, of: node, &context)
+        }
+        // The reply must be the first in its frame, even if the span is the current one.
+        let outer = context.switchSpan(to: span)
+        send(response, to: requestID, of: node, &context)
+        _ = context.switchSpan(to: outer)
+        if case .failure(let failure) = response { span.end(failure.code) } else { span.end() }
+    }
+
+    private mutating func send(
+        _ response: Response, to requestID: UInt64, of node: NodeID, _ context: inout NodeContext
+    ) {
+        guard case .atomic(let reply, let version) = response,
+            let peer = context.paxosBatchPeer(node)
+        else {
+            _ = context.send(ForwardCommandReplyMessage(response), requestID, to: node)
+            return
+        }
+        scratch.removeAll()
+        if let compact = CompactReply(reply, version) {
+            scratch.write(UInt32(compact.size))
+            compact.write(to: &scratch)
+        } else {
+            let body = ForwardCommandReplyMessage(response).encoded()
+            guard body.count <= ForwardBatchMessage.maxItemSize else {
+                _ = context.send(.forwardReply, requestID, body, to: node)
+                return
+            }
+            scratch.write(UInt32(body.count))
+            scratch.write(raw: body)
+        }
+        _ = context.add(scratch.bytes, .forwardBatchReply, requestID, toPeerAt: peer)
+    }
+}
