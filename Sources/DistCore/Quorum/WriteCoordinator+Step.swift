@@ -1,6 +1,6 @@
 extension WriteCoordinator {
 
-    /// What is known about a write when it starts, which determines what a rejection means.
+    /// The origin of a write, which determines how rejections are counted.
     package enum Kind: Hashable, Sendable {
         /// No one else has sent this version.
         case new

@@ -77,7 +77,7 @@ package struct PromiseResolver {
         for key in replica.store.commitRecords.sorted()
         where context.isOwner(of: Partition(of: key)) {
             swept[key] = replica.store.find(key)?.version
-            // Those of 0.1.0 expire, and their parts cannot be told from commit records.
+            // Commit records of 0.1.0 expire, and their parts do not name their transaction.
             guard swept[key] == earlier[key],
                 let stored = replica.loadRecord(key, Partition(of: key), &context),
                 stored.expiry == nil, let id = CommitRecord.ID(ofEncoded: stored.value)

@@ -55,7 +55,7 @@ extension ModelValue {
     }
 }
 
-/// What a successful operation tells its client.
+/// The reply to a successful operation.
 enum ModelReply: Hashable {
     case done
     case value(ModelValue)
