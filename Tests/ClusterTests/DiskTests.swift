@@ -87,7 +87,7 @@ extension ClusterTests {
                     for number in 0..<400 {
                         let key = "key:\(number % 150)"
                         if number % 7 == 3 {
-                            _ = try client.call("DEL", key)
+                            try #require(try client.call("DEL", key).integer != nil)
                             acknowledged[key] = .some(nil)
                         } else {
                             let value = round * 1000 + number

@@ -118,7 +118,12 @@ extension ClusterTests {
                         try await Self.chaos(cluster, 2, ["partition", "--peer", peer])
                     }
                     _ = try await Self.write("new", client.session(), .quorum)
-                    for key in Self.keys.dropFirst(10) { try await client.delete(Key(key)) }
+                    // At QUORUM, n2 would propose some of the deletes, and later tell n3 that it
+                    // has missed them. At ONE they are plain writes, which the reads complete.
+                    for key in Self.keys.dropFirst(10) {
+                        try await client.delete(Key(key), consistency: .one)
+                        _ = try await client.get(Key(key), consistency: .quorum)
+                    }
                 }
                 try await Self.healStaleOwner(cluster)
                 let flags = ["--consistency", "quorum", "--server", "\(cluster.plans[1].address)"]
