@@ -37,12 +37,8 @@ enum MetadataRecord: Hashable {
         case .horizon(let entry):
             bytes.write(1 as UInt8)
             bytes.write(entry.partition.number)
-            for clock in [
-                entry.horizon.limit, entry.horizon.stable, entry.reportedUpTo,
-                entry.lastPartialRound,
-            ] {
-                bytes.write(clock.rawValue)
-            }
+            let clocks = [entry.horizon.limit, entry.horizon.stable, entry.reportedUpTo]
+            for clock in clocks + entry.partialRounds { bytes.write(clock.rawValue) }
         case .promise(let ballot, let key, let transaction):
             bytes.write((transaction == nil ? 2 : 3) as UInt8)
             bytes.write(ballot)
@@ -84,13 +80,16 @@ enum MetadataRecord: Hashable {
         switch reader.readUInt8() {
         case 1:
             guard let partition = reader.readPartition(), let horizon = reader.readHorizon(),
-                let vouched = reader.readUInt64(), let joined = reader.readUInt64(),
-                reader.remaining == 0
+                let reported = reader.readUInt64(), reader.remaining.isMultiple(of: 8)
             else { return nil }
+            var rounds: [HybridTimestamp] = []
+            while let round = reader.readUInt64() {
+                rounds.append(HybridTimestamp(rawValue: round))
+            }
             self = .horizon(
                 PurgeHorizonTable.Entry(
-                    partition, horizon: horizon, reportedUpTo: HybridTimestamp(rawValue: vouched),
-                    lastPartialRound: HybridTimestamp(rawValue: joined)))
+                    partition: partition, horizon: horizon,
+                    reportedUpTo: HybridTimestamp(rawValue: reported), partialRounds: rounds))
         case 2:
             guard let ballot = reader.readVersion(), let key = reader.readRestOfKey() else {
                 return nil

@@ -1,6 +1,7 @@
 import GrepvineDistCore
-import GrepvineReplication
 import Testing
+
+@testable import GrepvineReplication
 
 private func clock(_ number: Int64) -> HybridTimestamp {
     HybridTimestamp(WallTime(milliseconds: number))
@@ -129,6 +130,18 @@ struct HorizonTableTests {
         // A full round still becomes stable, regardless of the rounds joined since.
         isStable = table.markStable(partition, upTo: clock(8))
         #expect(isStable)
+    }
+
+    @Test("an owner remembers a partial round while it joins the next, also after a restart (T5)")
+    func successivePartialRounds() throws {
+        let limits = [5, 6].map { clock($0).partialLimit(round: 1) }
+        var (table, restored) = (PurgeHorizonTable(), PurgeHorizonTable())
+        for limit in limits { table.joinRound(partition, upTo: limit) }
+        let record = MetadataRecord.horizon(table.entry(of: partition))
+        #expect(MetadataRecord(decoding: record.encoded) == record)
+        restored.restore(table.entry(of: partition))
+        let areStable = limits.map { restored.markStable(partition, upTo: $0) }
+        #expect(areStable == [true, true])
     }
 
     @Test("a reset cancels the owner's participation in earlier rounds (T5)")

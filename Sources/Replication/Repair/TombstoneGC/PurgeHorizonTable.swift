@@ -42,11 +42,12 @@ package struct PurgeHorizonTable: Sendable {
     /// includes this node.
     private var reportedUpTo = [HybridTimestamp](
         repeating: HybridTimestamp(rawValue: 0), count: Partition.count)
-    /// Per partition, the purge timestamp of the latest partial GC round (one that excludes an
-    /// owner) that this node joined. Only an agreement on exactly this timestamp is known to
-    /// include this node, because it may have been the owner excluded from any other partial round.
-    private var lastPartialRound = [HybridTimestamp](
-        repeating: HybridTimestamp(rawValue: 0), count: Partition.count)
+    /// Per partition, the purge timestamps of the partial GC rounds (those that exclude an owner)
+    /// that this node has joined, from the stable point on. Only an agreement on exactly one of
+    /// these is known to include this node, which may have been excluded from any other. There can
+    /// be several, because a round may begin before this node has heard the last one's result.
+    private var partialRounds: [Partition: [HybridTimestamp]] = [:]
+    private static let maxPartialRounds = 8
 
     /// The highest horizon of any partition.
     private var highestLimit = HybridTimestamp(rawValue: 0)
@@ -61,24 +62,14 @@ package struct PurgeHorizonTable: Sendable {
         package let partition: Partition
         package let horizon: PurgeHorizon
         package let reportedUpTo: HybridTimestamp
-        package let lastPartialRound: HybridTimestamp
-
-        package init(
-            _ partition: Partition, horizon: PurgeHorizon, reportedUpTo: HybridTimestamp,
-            lastPartialRound: HybridTimestamp
-        ) {
-            self.partition = partition
-            self.horizon = horizon
-            self.reportedUpTo = reportedUpTo
-            self.lastPartialRound = lastPartialRound
-        }
+        package let partialRounds: [HybridTimestamp]
     }
 
     package func entry(of partition: Partition) -> Entry {
         let number = Int(partition.number)
         return Entry(
-            partition, horizon: horizons[number], reportedUpTo: reportedUpTo[number],
-            lastPartialRound: lastPartialRound[number])
+            partition: partition, horizon: horizons[number], reportedUpTo: reportedUpTo[number],
+            partialRounds: partialRounds[partition] ?? [])
     }
 
     /// The entries of all partitions that have a horizon.
@@ -88,9 +79,8 @@ package struct PurgeHorizonTable: Sendable {
 
     package mutating func restore(_ entry: Entry) {
         let number = Int(entry.partition.number)
-        (horizons[number], reportedUpTo[number], lastPartialRound[number]) = (
-            entry.horizon, entry.reportedUpTo, entry.lastPartialRound
-        )
+        (horizons[number], reportedUpTo[number]) = (entry.horizon, entry.reportedUpTo)
+        partialRounds[entry.partition] = entry.partialRounds
         highestLimit = max(highestLimit, entry.horizon.limit)
     }
 
@@ -127,7 +117,10 @@ package struct PurgeHorizonTable: Sendable {
         if limit.isFullRoundLimit {
             reportedUpTo[number] = max(reportedUpTo[number], limit)
         } else {
-            lastPartialRound[number] = limit
+            let others = partialRounds[partition, default: []].filter {
+                $0 != limit && $0 >= horizons[number].stable
+            }
+            partialRounds[partition] = (others + [limit]).suffix(Self.maxPartialRounds)
         }
     }
 
@@ -138,7 +131,7 @@ package struct PurgeHorizonTable: Sendable {
         let number = Int(partition.number)
         guard
             limit.isFullRoundLimit
-                ? reportedUpTo[number] >= limit : lastPartialRound[number] == limit
+                ? reportedUpTo[number] >= limit : partialRounds[partition]?.contains(limit) == true
         else {
             return false
         }
@@ -156,9 +149,7 @@ package struct PurgeHorizonTable: Sendable {
         if limit > horizons[number].stable {
             // Forget which tombstone GC rounds this node took part in: it no longer has the data
             // that it reported in them.
-            (reportedUpTo[number], lastPartialRound[number]) = (
-                HybridTimestamp(rawValue: 0), HybridTimestamp(rawValue: 0)
-            )
+            (reportedUpTo[number], partialRounds[partition]) = (HybridTimestamp(rawValue: 0), nil)
         }
         joinRound(partition, upTo: limit)
         horizons[number].stable = max(horizons[number].stable, limit)

@@ -144,4 +144,25 @@ struct LostPurgeResultTests {
         cluster.run(for: .seconds(3))
         #expect(cluster.nodes.map { $0.node.store.statistics.tombstones } == [0, 0, 0])
     }
+
+    @Test("an owner keeps its records if it hears of a partial round only during the next (T5)")
+    func lateResult() {
+        let cluster = ThreeNodeCluster()
+        for command in [["SET", "{k}kept", "v"], ["SET", "k", "v"], ["DEL", "k"]] {
+            _ = cluster.call([command])
+        }
+        let (partition, owner) = (Partition(of: Key("k")), cluster.nodes[0])
+        var limits: [HybridTimestamp] = []
+        for round: UInt64 in 1...2 {
+            cluster.run(for: .seconds(1))
+            let limit = HybridTimestamp(owner.now.wall).partialLimit(round: round)
+            _ = owner.node.replica.joinPurgeRound(for: partition, upTo: limit)
+            limits.append(limit)
+        }
+        let result = PurgeHorizon(limit: limits[1], stable: limits[0])
+        owner.node.withReplica { _ = $0.adoptHorizon(result, of: partition, &$1) }
+        #expect(owner.metrics.tombstoneGC.partitionResets == 0)
+        #expect(owner.metrics.tombstoneGC.purged == 1)
+        #expect(owner.node.store.keys(in: partition) == 1)
+    }
 }
