@@ -30,6 +30,9 @@ extension Simulator {
     }
 
     func receivePartialFrame(on connection: SimulatedConnection) {
+        // A restarted machine resets the connection at the first packet.
+        let callee = machines[connection.callee.machine]
+        if connection.isCallerOpen, callee.boot != connection.callee.boot { reset(connection) }
         guard connection.isCalleeOpen, case .peer(let peer) = connection.rpc.state else { return }
         drive(connection.callee.machine, boot: connection.callee.boot) { node, moment in
             node.now = moment
