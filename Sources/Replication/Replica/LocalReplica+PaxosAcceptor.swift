@@ -74,8 +74,9 @@ extension LocalReplica {
 
     /// Returns the reply to a record that a promise blocks, or nil if it can be merged normally.
     ///
-    /// A proposer's read repair passes its own promise, but not one that it has preempted. The
-    /// reply then names the proposer's ballot, under which it must write the value instead (C2).
+    /// A proposer's read repair passes its own promise, but not one that it has preempted. Once the
+    /// promise is overdue, the reply names the proposer's ballot, under which it must write the
+    /// value instead (C2). That is the last resort, because it hides the outcome from the writer.
     func promiseRejection(
         _ record: RecordView, _ hash: KeyHash, promising promise: Version, to ballot: Version?
     ) -> WriteCoordinator.Reply? {
@@ -83,7 +84,8 @@ extension LocalReplica {
             ballot != promise || promises.hasPreemptedBallot(above: record.version, of: hash),
             store.find(record.key, hash)?.version ?? .zero < record.version
         else { return nil }
-        return ballot == promise && partitions.countsForQuorum(hash.partition)
+        let isOverdue = promises.reports(of: hash) > 0
+        return ballot == promise && isOverdue && partitions.countsForQuorum(hash.partition)
             ? .supersededMayHaveHeld(promise) : .promised
     }
 }
