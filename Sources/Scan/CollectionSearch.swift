@@ -49,7 +49,7 @@ struct CollectionSearch {
         into hits: inout HitList,
         didSelect: (DecodedElements.Element, DecodedElements) -> Void = { _, _ in }
     ) -> Bool {
-        let passes = meetsConditions(&matcher, &locator)
+        let passes = meetsConditions(&matcher, &locator) && hashPasses(&matcher, &locator)
         let limit = passes ? matcher.maxHits(after: position) : 0
         let resumeLine = position?.line ?? 0
         for index in reader.parts.indices where hit.matchingLines < limit {
@@ -80,22 +80,7 @@ struct CollectionSearch {
         guard !matcher.pollStop(), let text = reader.text(index, &locator) else { return nil }
         forms =
             query.decodesValues ? text.withUnsafeBytes(ValueForms.init(ofStoredElements:)) : .plain
-        var failures: GrepEncodings = []
-        let (filter, isEncoded) = (matcher.jsonFilter, forms == .encoded)
-        func passesFilter(_ value: [UInt8]) -> Bool {
-            if filter.matches(value.span.bytes) { return true }
-            guard isEncoded, value.withUnsafeBytes(ValueForms.init(of:)) == .encoded,
-                !matcher.pollStop()
-            else { return false }
-            let decoded = value.withUnsafeBytes { DecodedValue($0) }
-            failures.formUnion(decoded.failures)
-            return filter.matches(decoded)
-        }
-        let decoded = withoutActuallyEscaping(passesFilter) {
-            [type = reader.type, time, hasPath = query.filter.jsonPath != nil] in
-            DecodedElements(text, of: type, at: time, where: hasPath ? $0 : nil)
-        }
-        hit.encodings.formUnion(failures)
+        let decoded = DecodedElements(text, of: reader.type, at: time)
         lastDecoded = (index, decoded)
         return decoded
     }
@@ -118,7 +103,6 @@ struct CollectionSearch {
         _ matcher: inout LineMatcher,
         _ didSelect: (DecodedElements.Element, DecodedElements) -> Void
     ) {
-        hasElements = hasElements || !decoded.elements.isEmpty
         let offsets = matcher.matchingLineOffsets(in: decoded.text)
         var next = 0
         for element in decoded.elements where hit.matchingLines < limit {
@@ -131,6 +115,8 @@ struct CollectionSearch {
             let found = text(of: element, in: decoded, &matcher)
             let encodings = found?.text.encodings ?? []
             hit.encodings.formUnion(encodings.intersection(.unreadable))
+            guard passes(element, of: decoded, matcher.jsonFilter) else { continue }
+            hasElements = true
             guard selects(isMatch: found?.isMatch ?? (next > first), encodings) else { continue }
             hit.encodings.formUnion(encodings)
             hit.matchingLines += 1
@@ -182,6 +168,42 @@ struct CollectionSearch {
         return false
     }
 
+    /// Returns false for a hash whose document fails the JSON path.
+    private mutating func hashPasses(_ matcher: inout LineMatcher, _ locator: inout RecordLocator)
+        -> Bool
+    {
+        guard reader.type == .hash, query.filter.jsonPath != nil else { return true }
+        var object = FieldObject()
+        for index in reader.parts.indices {
+            guard let decoded = decode(index, &matcher, &locator) else { return false }
+            object.add(decoded.elements, of: decoded)
+            guard object.json.count <= DecodedValue.maxBytes else {
+                hit.encodings.insert(.oversized)
+                return false
+            }
+        }
+        return object.json.withUnsafeBytes { matcher.jsonFilter.matches($0.bytes) }
+    }
+
+    /// Returns false for an element whose own document fails the JSON path.
+    private func passes(
+        _ element: DecodedElements.Element, of decoded: DecodedElements, _ filter: JSONFilter
+    ) -> Bool {
+        guard reader.type != .hash, query.filter.jsonPath != nil else { return true }
+        if reader.type == .stream {
+            return FieldObject([element], of: decoded).json.withUnsafeBytes {
+                filter.matches($0.bytes)
+            }
+        }
+        if forms == .encoded, let value = decoded.decodedValue(of: element) {
+            return filter.matches(value)
+        }
+        let member = decoded.columns(of: element)[0]
+        return decoded.withBytes(of: element) {
+            filter.matches(UnsafeRawBufferPointer(rebasing: $0[member]).bytes)
+        }
+    }
+
     private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {
         if query.target == .unreadableValues { return encodings.isUnreadable }
         return query.options.inverted ? !isMatch && !encodings.isUnreadable : isMatch
@@ -200,6 +222,7 @@ struct CollectionSearch {
             for element in decoded.elements {
                 let number = part.lines.lowerBound + element.line
                 guard window.overlaps(number..<number + 1) else { continue }
+                guard passes(element, of: decoded, matcher.jsonFilter) else { continue }
                 var isMatch = window.isSelected(number)
                 guard isMatch || block.count <= Self.maxSelectedBytes else { continue }
                 let text = text(of: element, in: decoded, &matcher)?.text.bytes

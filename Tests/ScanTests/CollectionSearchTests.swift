@@ -41,6 +41,7 @@ struct CollectionSearchTests {
         }
     }
 
+    private static let typesWithoutFields = ["list", "set", "zset"]
     private static let types = ["list", "set", "hash", "zset", "stream"]
 
     private static func filler(_ count: Int) -> [String] {
@@ -98,7 +99,9 @@ struct CollectionSearchTests {
             return hits.map { "\($0.key) \($0.matchingLines)" }
         }
         #expect(try Self.lines(GrepQuery("Zoë"), fixture).count { $0.contains("Zoë") } == 2)
-        #expect(try counts("") { $0.filter.jsonPath = #"$.name == "Zoë""# } == ["c 2", "x 0"])
+        if Self.typesWithoutFields.contains(type) {
+            #expect(try counts("") { $0.filter.jsonPath = #"$.name == "Zoë""# } == ["c 2", "x 0"])
+        }
         #expect(try counts("Zoë") { $0.options.inverted = true } == ["c \(count)", "x \(count)"])
         #expect(try counts("Zoë") { $0.output = .keysWithoutMatch } == ["x 0"])
         #expect(try counts("") { ($0.target, $0.output) = (.unreadableValues, .keys) } == ["x 1"])
@@ -125,7 +128,7 @@ struct CollectionSearchTests {
         #expect(try counts(query) == ["c 1", "x 0"])
         (query.filter.required, query.filter.excluded) = ([], ["admin"])
         #expect(try counts(query, from: GrepPosition(key: "c", line: 1)) == ["d 1", "x 0"])
-        query.filter.jsonPath = "$.name"
+        query.filter.jsonPath = "$.*"
         #expect(try counts(query) == ["d 1", "x 0"])
         (query.pattern, query.output) = ("absent", .keysWithoutMatch)
         #expect(try counts(query) == ["d 1", "x 0"])
@@ -178,7 +181,7 @@ struct CollectionSearchTests {
         #expect(line.matches.map { Array(line.bytes[$0]) } == [Array("ValueError".utf8)])
     }
 
-    @Test("a JSON path selects the elements to search", arguments: types, [0, 100])
+    @Test("a JSON path selects the elements to search", arguments: typesWithoutFields, [0, 100])
     func jsonPath(_ type: String, _ others: Int) throws {
         let elements = [#"{"n":1,"s":"a\"tea"}"#, #"{"n":2,"s":"b\"tea"}"#, "tea"]
         let fixture = Self.fixture(Self.store(elements + Self.filler(others), as: type))
@@ -186,6 +189,26 @@ struct CollectionSearchTests {
         query.filter.jsonPath = "$.n > 1"
         let found = try Self.lines(query, fixture)
         #expect(found.count == 1 && found[0].contains(elements[1]), "\(found)")
+    }
+
+    @Test("a hash is one object of its live fields, and so is a stream entry", arguments: [1, 100])
+    func fields(_ others: Int) throws {
+        var commands = [["XADD", "s", "1-0", "plan", "pro", "logins", "12"]]
+        for (key, plan) in [("expired", "pro"), ("free", "free"), ("pro", "pro")] {
+            commands += Self.store(Self.filler(others), as: "hash", key: key)
+            commands.append(["HSET", key, "plan", plan, "logins", "12", "note", "\"\\\n"])
+        }
+        let fixture = Self.fixture(commands + [["HEXPIRE", "expired", "1", "FIELDS", "1", "plan"]])
+        fixture.indexEverySegment(blockSize: 512)
+        let expected: [String: [Key]] = [
+            "$.plan != 'pro'": ["expired", "free"], "$.plan == 'pro' && $.logins": ["pro", "s"],
+        ]
+        for (path, keys) in expected {
+            var query = GrepQuery("")
+            query.filter.jsonPath = path
+            #expect(try Self.hits(query, fixture).map(\.key) == keys)
+            #expect(try Self.hits(query, fixture, withIndex: false).map(\.key) == keys)
+        }
     }
 
     @Test("a key listing names each collection once and no chunk")

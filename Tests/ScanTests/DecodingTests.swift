@@ -192,6 +192,16 @@ struct DecodingTests {
         #expect(try Self.hits(query, Self.fixture(values)).map(\.key) == ["k100"])
     }
 
+    @Test("a token within a document is not a second document")
+    func token() throws {
+        let token = ValueEncoding.base64.string(#"{"alg":"HS256","typ":"JWT"}"#)
+        let texts = ["active", "closed"].map { #"{"status":"\#($0)","token":"\#(token).c2ln"}"# }
+        let values = texts.map { Array($0.utf8) } + texts.map(ValueEncoding.zlib.encode)
+        var query = GrepQuery("")
+        query.filter.jsonPath = #"$.status != "active""#
+        #expect(try Self.hits(query, Self.fixture(values)).map(\.key) == ["k101", "k103"])
+    }
+
     @Test("a word ends at a byte that is not UTF-8", arguments: ["ada", "(|ada)*ada"])
     func words(_ pattern: String) throws {
         let hit = try Self.hit(pattern, in: [0x8c] + Array("ada".utf8) + [0x94]) {

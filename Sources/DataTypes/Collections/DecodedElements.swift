@@ -23,22 +23,14 @@ package struct DecodedElements {
     package private(set) var elements: [Element] = []
     /// The ranges in `text` of the members, fields and values of all elements.
     private var columns: [Range<Int>] = []
-    /// The ranges in `text` of the values of the element that was decoded last.
-    private var values: [Range<Int>] = []
 
     private static let tab = CollectionTextCodec.tab
     private static let lineFeed = CollectionTextCodec.lineFeed
 
     /// Decodes complete lines of a collection of the unchunked type `type`.
     ///
-    /// - Parameters:
-    ///   - time: If given, hash fields that have expired by then are left out.
-    ///   - accepts: If given, only elements with a value that it accepts are kept. The values are a
-    ///     list's element, a set's member, and the field values of a hash or a stream entry.
-    package init(
-        _ lines: [UInt8], of type: ContentType, at time: WallTime? = nil,
-        where accepts: (([UInt8]) -> Bool)? = nil
-    ) {
+    /// - Parameter time: If given, hash fields that have expired by then are left out.
+    package init(_ lines: [UInt8], of type: ContentType, at time: WallTime? = nil) {
         text.reserveCapacity(lines.count)
         var (offset, line) = (0, 0)
         while offset < lines.count {
@@ -47,7 +39,6 @@ package struct DecodedElements {
             let expiry = appendElement(of: lines, at: &end, type)
             var isKept = type != .stream || lines[offset] != UInt8(ascii: "@")
             if let expiry, let time, expiry <= time { isKept = false }
-            if isKept, let accepts { isKept = hasValue(where: accepts) }
             if isKept {
                 elements.append(
                     Element(
@@ -78,27 +69,18 @@ package struct DecodedElements {
         return [Self(value, of: .hash)] + (mayBeStream ? [Self(value, of: .stream)] : [])
     }
 
-    private func hasValue(where accepts: ([UInt8]) -> Bool) -> Bool {
-        values.contains { accepts(Array(text[$0])) }
-    }
-
     /// Decodes the line at `index` and advances `index` to its line feed. Returns the element's
     /// expiry time, if it has one.
     private mutating func appendElement(
         of lines: [UInt8], at index: inout Int, _ type: ContentType
     ) -> WallTime? {
-        values.removeAll(keepingCapacity: true)
-        let name = Self.appendColumn(of: lines, at: &index, to: &text)
-        columns.append(name)
-        if type != .hash, type != .stream { values.append(name) }
+        columns.append(Self.appendColumn(of: lines, at: &index, to: &text))
         guard Self.skipTab(in: lines, at: &index) else { return nil }
         if type == .stream {
             appendFields(Self.column(of: lines, at: &index))
         } else {
             text.append(Self.tab)
-            let value = Self.appendColumn(of: lines, at: &index, to: &text)
-            columns.append(value)
-            if type == .hash { values.append(value) }
+            columns.append(Self.appendColumn(of: lines, at: &index, to: &text))
         }
         guard Self.skipTab(in: lines, at: &index) else { return nil }
         let expiry = Int64(decimal: Self.column(of: lines, at: &index))
@@ -108,13 +90,11 @@ package struct DecodedElements {
 
     /// Decodes the alternating fields and values of a stream entry, which are encoded like a list.
     private mutating func appendFields(_ fields: [UInt8]) {
-        var (index, isValue) = (0, false)
+        var index = 0
         while index < fields.count {
             text.append(Self.tab)
-            let range = Self.appendColumn(of: fields, at: &index, to: &text)
-            columns.append(range)
-            if isValue { values.append(range) }
-            (index, isValue) = (index + 1, !isValue)
+            columns.append(Self.appendColumn(of: fields, at: &index, to: &text))
+            index += 1
         }
     }
 

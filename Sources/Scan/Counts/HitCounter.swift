@@ -105,7 +105,7 @@ struct HitCounter {
     private mutating func addValues(in document: UnsafeRawBufferPointer) -> Bool {
         if extract(from: document) { return true }
         guard decodesValues, ValueForms(of: document) == .encoded else { return false }
-        return DecodedValue(document).contents.contains { $0.withUnsafeBytes { extract(from: $0) } }
+        return DecodedValue(document).content?.withUnsafeBytes { extract(from: $0) } ?? false
     }
 
     private mutating func extract(from text: UnsafeRawBufferPointer) -> Bool {

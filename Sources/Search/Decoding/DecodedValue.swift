@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+import GrepvineDocuments
 
 /// All forms of a string, or of one element of a collection (design decision 0130). Creating one
 /// can take a tenth of a second, so the event loop must not.
@@ -12,6 +13,13 @@ package struct DecodedValue {
         var expansions: [DecodedText] = []
     }
 
+    /// A part of a layer that is decoded on its own.
+    private struct Column {
+        let range: Range<Int>
+        /// The index in `contents`, if the range stands for an entire stored column.
+        let root: Int?
+    }
+
     /// The maximum number of bytes that the streams of one value may yield.
     package static let maxBytes = 16 << 20
     private static let maxDepth = 3
@@ -20,8 +28,10 @@ package struct DecodedValue {
 
     /// The layers, starting with the stored bytes.
     private(set) var layers: [Layer] = []
-    /// The content of each stream and run of base64, for JSON paths.
-    package private(set) var contents: [[UInt8]] = []
+    /// Each stored column without the wrappers around all of it; nil if they are not intact.
+    private var contents: [[UInt8]?]
+    /// The total size of the streams' and runs' contents.
+    private var producedBytes = 0
     private var decoder: ValueDecoder
 
     /// Decodes a string. `limit` replaces `maxBytes`.
@@ -32,17 +42,34 @@ package struct DecodedValue {
     /// Decodes each of the ascending `columns` of an element in its place.
     package init(element: UnsafeRawBufferPointer, columns: [Range<Int>], limit: Int = maxBytes) {
         decoder = ValueDecoder(limit: limit)
+        contents = columns.map { _ in nil }
         layers.reserveCapacity(2)
         var next: DecodedText? = unsafe DecodedText(copying: element)
-        var columns = columns
+        var columns = columns.enumerated().map { Column(range: $1, root: $0) }
         while let text = next { next = addLayer(text, &columns) }
     }
+
+    /// Returns the one JSON text that some bytes stand for, or nil if there is none. `limit` bounds
+    /// the bytes that decoding produces.
+    package static func document(in bytes: UnsafeRawBufferPointer, limit: Int) -> [UInt8]? {
+        if unsafe JSONText.isValid(bytes) { return unsafe DecodedText(copying: bytes).bytes }
+        guard unsafe ValueForms(of: bytes) == .encoded else { return nil }
+        return unsafe DecodedValue(bytes, limit: limit).document
+    }
+
+    /// The document of a string, or of an element's first column; nil if there is none.
+    package var document: [UInt8]? {
+        unsafe content?.withUnsafeBytes(JSONText.isValid) == true ? content : nil
+    }
+
+    /// The `document` before its syntax is checked, for callers that parse it anyway.
+    package var content: [UInt8]? { contents.first ?? nil }
 
     /// The reasons why a part of the value could not be decoded.
     package var failures: GrepEncodings { decoder.failures }
 
     /// The number of bytes that decoding has produced.
-    package var size: Int { max(decoder.work, contents.reduce(0) { $0 + $1.count }) }
+    package var size: Int { max(decoder.work, producedBytes) }
 
     /// The decoded text, with base64 within lines decoded and JSON escapes kept.
     package var text: [UInt8] { innermost.bytes }
@@ -78,17 +105,24 @@ package struct DecodedValue {
 
     /// Adds a layer. If it has wrappers, returns the text in which their contents replace them, and
     /// sets `columns` to the places of these contents.
-    private mutating func addLayer(_ text: DecodedText, _ columns: inout [Range<Int>])
+    private mutating func addLayer(_ text: DecodedText, _ columns: inout [Column])
         -> DecodedText?
     {
         let depth = Self.maxDepth - layers.count
         var (layer, inner) = (Layer(text: text), DecodedText(bytes: [], encodings: text.encodings))
-        var (places, runs) = ([Range<Int>](), [ValueDecoder.Payload]())
+        var (places, runs) = ([Column](), [ValueDecoder.Payload]())
         var (copied, scanned) = (0, 0)
         unsafe text.bytes.withUnsafeBytes { bytes in
-            for column in columns {
+            for entry in columns {
+                let column = entry.range
                 let payloads = unsafe decoder.unwrap(bytes.part(column), depth: depth)
                 let gaps = Self.gaps(in: column, between: payloads)
+                if let root = entry.root, payloads.isEmpty {
+                    contents[root] =
+                        column.count == bytes.count ? text.bytes : Array(text.bytes[column])
+                }
+                let hasOtherData = gaps.contains { $0.count > Self.maxHeaderBytes }
+                let isWrapper = payloads.count == 1 && !hasOtherData && failures.isEmpty
                 // Nothing has been removed from the text outside the columns.
                 runs += unsafe decoder.runs(
                     in: bytes, scanned..<column.lowerBound, depth: Self.maxDepth)
@@ -98,13 +132,13 @@ package struct DecodedValue {
                     // A second stream of the same column starts a new line.
                     inner.bytes +=
                         copied > column.lowerBound ? [10] : text.bytes[copied..<column.lowerBound]
-                    places.append(inner.append(payload))
+                    places.append(
+                        Column(range: inner.append(payload), root: isWrapper ? entry.root : nil))
                     if payload.encodings != .base64 { layer.isCompressed = true }
-                    contents.append(payload.content)
+                    producedBytes += payload.content.count
                     copied = column.upperBound
                 }
-                guard !payloads.isEmpty, gaps.contains(where: { $0.count > Self.maxHeaderBytes })
-                else { continue }
+                guard !payloads.isEmpty, hasOtherData else { continue }
                 for gap in gaps where unsafe bytes.part(gap).textScore >= minTextScore {
                     inner.bytes += [10] + text.bytes[gap]
                 }
@@ -121,9 +155,7 @@ package struct DecodedValue {
 
     /// Returns the parts of a column that its payloads do not cover.
     private static func gaps(in column: Range<Int>, between payloads: [ValueDecoder.Payload])
-        -> [Range<
-            Int
-        >]
+        -> [Range<Int>]
     {
         var (gaps, start) = ([Range<Int>](), column.lowerBound)
         for payload in payloads {
@@ -140,7 +172,7 @@ package struct DecodedValue {
         -> [DecodedText]
     {
         guard !runs.isEmpty else { return [] }
-        contents += runs.map(\.content)
+        for run in runs { producedBytes += run.content.count }
         var places: [Range<Int>] = []
         let bytes = text.bytes.replacing(runs) { output, run in
             let start = output.count

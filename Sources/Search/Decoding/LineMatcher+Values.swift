@@ -67,12 +67,9 @@ extension LineMatcher {
 }
 
 extension JSONFilter {
-    /// Returns whether all predicates hold for the stored bytes or for one of the contents.
+    /// Returns whether the value has a document that passes.
     package func matches(_ value: DecodedValue) -> Bool {
-        isEmpty
-            || (value.contents + [value.layers[0].text.bytes]).contains {
-                unsafe matches($0.span.bytes)
-            }
+        isEmpty || value.content.map { unsafe matches($0.span.bytes) } == true
     }
 }
 
