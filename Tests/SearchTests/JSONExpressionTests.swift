@@ -27,10 +27,21 @@ struct JSONExpressionTests {
         arguments: [
             (".status", "$.status"), ("$.a =~ 'x'", "search("), ("!$.a == 1", "parentheses"),
             (String(repeating: "(", count: 33), "32"), ("search($, 'a{257}')", "256"),
+            (#"$ == 'App\Jobs'"#, "escape"), (#"$['\ud800']"#, "escape"),
+            (#"search($, '\bx')"#, "word boundary"),
         ] as [(String, String)])
     func errors(_ text: String, _ hint: String) {
         let error = #expect(throws: PatternError.self) { try JSONFilter(text) }
         #expect(error?.message.contains(hint) == true)
+    }
+
+    @Test(
+        "a string that is copied from a document into a condition equals itself",
+        arguments: [#""Z\u00fcrich""#, #""\ud83d\uDE00""#, #""\b\f\n\r\t\/\\\"""#])
+    func escapes(_ string: String) throws {
+        let document = Array(string.utf8)
+        let isUnequal = try JSONFilter("$ != \(string)").matches(document.span.bytes)
+        #expect(!isUnequal)
     }
 
     @Test("joined filters keep their alternatives apart")

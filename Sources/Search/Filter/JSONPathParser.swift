@@ -177,22 +177,43 @@ struct JSONPathParser {
         }
     }
 
-    /// Parses a string in single or double quotes. A backslash makes the next character literal.
-    /// In a pattern it does so only for a backslash and the quote; other escapes are kept.
+    /// Parses a string in single or double quotes (section 2.3.1.1). A pattern keeps the escapes
+    /// that JSON does not have, such as `\d`.
     private mutating func quoted(isPattern: Bool = false) throws(PatternError) -> [UInt8] {
         let quote = scalars[next]
         next += 1
         var content: [Unicode.Scalar] = []
-        while let scalar = peek, scalar != quote {
-            if scalar == "\\", next + 1 < scalars.count {
+        while !skip(quote) {
+            guard let scalar = peek else { throw failure("unclosed quote") }
+            if scalar != "\\" {
+                content.append(scalar)
                 next += 1
-                if isPattern, peek != "\\", peek != quote { content.append(scalar) }
+            } else if let escaped = escape(within: quote) {
+                if isPattern, scalars[next - 2..<next] == ["\\", "b"] {
+                    throw failure(#"write \\b for a word boundary, or \u0008 for a backspace"#)
+                }
+                content.append(escaped)
+            } else {
+                guard isPattern else { throw failure(#"invalid escape: write \\ for a backslash"#) }
+                content.append(scalar)
+                next += 1
             }
-            content.append(scalars[next])
-            next += 1
         }
-        guard skip(quote) else { throw failure("unclosed quote") }
         return utf8(content[...])
+    }
+
+    /// Reads an escape sequence or a surrogate pair. Returns nil, consuming nothing, if invalid.
+    private mutating func escape(within quote: Unicode.Scalar) -> Unicode.Scalar? {
+        let text = utf8(scalars[next...].prefix(12))
+        if text.starts(with: #"\'"#.utf8) || text.starts(with: #"\""#.utf8) {
+            guard scalars[next + 1] == quote else { return nil }
+            next += 2
+            return quote
+        }
+        let escape = unsafe text.withUnsafeBytes { unsafe JSONEscapes.escape(in: $0, at: 0) }
+        guard let escape else { return nil }
+        next += escape.end
+        return Unicode.Scalar(escape.scalar)
     }
 
     private func utf8(_ scalars: ArraySlice<Unicode.Scalar>) -> [UInt8] {
