@@ -75,6 +75,13 @@ import GrepvineDistCore
             }
     }
 
+    /// Returns the value that began at `start` and that the cursor has just moved past.
+    @inline(__always)
+    func node(from start: Int) -> JSONNode {
+        unsafe JSONNode(
+            start: base.unsafelyUnwrapped + start, size: index &- start, hasEscape: hasEscape)
+    }
+
     /// Calls a function that is not inlined with a copy, so that this cursor can stay in registers.
     @inline(__always)
     mutating func outOfLine(_ body: (inout JSONCursor) -> Bool) -> Bool {

@@ -37,6 +37,15 @@ package struct JSONNumber: Hashable, Sendable {
             + (power.first == UInt8(ascii: "-") ? -magnitude : magnitude)
     }
 
+    /// Returns nil unless the whole text is a number in the syntax of JSON.
+    package init?(validating text: [UInt8]) {
+        let isNumber = unsafe text.withUnsafeBytes {
+            unsafe JSONNode($0).map { $0.isNumber && $0.size == text.count }
+        }
+        guard isNumber == true else { return nil }
+        self.init(text)
+    }
+
     /// The nearest `Double`, which may be infinite.
     package var rounded: Double {
         guard let magnitude = Double("0.\(digits)0e\(exponent)") else {

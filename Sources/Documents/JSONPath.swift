@@ -1,9 +1,5 @@
-/// A JSONPath predicate on one document: tests whether a path exists, or whether its value
-/// satisfies a comparison. Examples: `$.user.name`, `$.items[0]`, `$.items[*].price > 10`,
-/// `$..level == "error"`.
-///
-/// Names are bare words or quoted in brackets. `[*]` selects every element, `.*` every child, and
-/// `..name` that name at any depth. The predicate is true if it holds for any selected value.
+/// A predicate that `JSONPathMatcher` can evaluate in one pass: whether a path selects a value, or
+/// one that satisfies a comparison. Examples: `$.user.name`, `$.items[*].price > 10`, `$..level`.
 package struct JSONPath: Sendable {
     /// One selector of a path.
     package enum Step: Sendable {
@@ -11,8 +7,6 @@ package struct JSONPath: Sendable {
         case index(Int)
         /// `.*`: every object member or array element.
         case child
-        /// `[*]`: every array element.
-        case element
         /// `..name`: the members with this name at any depth.
         case descendant([UInt8])
     }
@@ -41,16 +35,6 @@ package struct JSONPath: Sendable {
     /// The comparison to apply, or nil to test only that the path exists.
     package let condition: Condition?
 
-    /// Whether the path has only names and indexes (RFC 9535, section 2.3.5.1).
-    package var isSingular: Bool {
-        steps.allSatisfy { step in
-            switch step {
-            case .name, .index: true
-            case .child, .element, .descendant: false
-            }
-        }
-    }
-
     package struct Condition: Sendable {
         package let comparison: Comparison
         package let value: JSONScalar
@@ -71,7 +55,7 @@ package struct JSONPath: Sendable {
 }
 
 /// A JSON value that is neither an object nor an array.
-package enum JSONScalar: Sendable {
+package enum JSONScalar: Equatable, Sendable {
     case null
     case bool(Bool)
     case number(JSONNumber)

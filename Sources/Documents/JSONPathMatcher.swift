@@ -4,10 +4,16 @@
 /// document has the set of states that lead to it, with one bit for each, so the pass is linear for
 /// any paths. A value whose set is empty is only checked for its syntax.
 ///
-/// Stored documents are arbitrary, so duplicate names, invalid UTF-8 and lone surrogates are
-/// accepted.
+/// Stored documents are arbitrary, so invalid UTF-8 and lone surrogates are accepted.
 package struct JSONPathMatcher: Sendable {
-    private static let maxDepth = 256
+    package enum Outcome {
+        case complete
+        /// The document is not valid JSON.
+        case invalid
+        /// A step met a duplicate name or a string that may hold a document. The general evaluator
+        /// must decide.
+        case undecided
+    }
 
     /// The operand of a state's step, or of the condition in a final state. It holds no references,
     /// so reading it needs no reference counting.
@@ -23,25 +29,28 @@ package struct JSONPathMatcher: Sendable {
         var path = 0
     }
 
-    /// The final states that still need values, and the offset of the last value with any state.
-    private typealias Progress = (pending: UInt64, lastEntered: Int)
+    /// The final states that still need values, and the outcome if the pass ends early.
+    private typealias Progress = (pending: UInt64, failure: Outcome)
 
     private var states: [State] = []
     private var texts: [UInt8] = []
     private var numbers: [JSONNumber] = []
     private var initials: UInt64 = 0
     private var finals: UInt64 = 0
-    /// The states that advance on one name, on any name, on one index and on any index.
+    /// The states that advance on one name, on one index and on any child.
     private var onName: UInt64 = 0
-    private var onAnyName: UInt64 = 0
     private var onIndex: UInt64 = 0
-    private var onAnyIndex: UInt64 = 0
+    private var onAny: UInt64 = 0
     /// The states before `..name`, which every child inherits.
     private var inherited: UInt64 = 0
     /// A bit for the length of each name in a step, modulo 64.
     private var nameLengths: UInt64 = 0
+    private let mayHoldDocument: @Sendable (JSONNode) -> Bool
 
-    package init() {}
+    /// - Parameter mayHoldDocument: Tests a string to which a step is applied.
+    package init(mayHoldDocument: @escaping @Sendable (JSONNode) -> Bool) {
+        self.mayHoldDocument = mayHoldDocument
+    }
 
     /// Adds a path. Returns false if its states do not fit in the bit sets.
     package mutating func add(_ path: JSONPath, number: Int) -> Bool {
@@ -70,8 +79,7 @@ package struct JSONPathMatcher: Sendable {
         switch step {
         case .name(let name): (state.text, onName) = (store(name), onName | bit)
         case .index(let index): (state.index, onIndex) = (index, onIndex | bit)
-        case .child: (onAnyName, onAnyIndex) = (onAnyName | bit, onAnyIndex | bit)
-        case .element: onAnyIndex |= bit
+        case .child: onAny |= bit
         case .descendant(let name):
             (state.text, onName, inherited) = (store(name), onName | bit, inherited | bit)
         }
@@ -86,28 +94,26 @@ package struct JSONPathMatcher: Sendable {
 
     /// Calls `isLast` for each value that a path selects and that satisfies its condition, until it
     /// returns true for that path. The rest of the document has not been checked at that time.
-    ///
-    /// - Returns: Nil if the document is not valid JSON, and otherwise the offset of the last value
-    ///   to which any step has led.
     @inline(never)
-    package func walk(_ document: UnsafeRawBufferPointer, _ isLast: (JSONSelection) -> Bool) -> Int?
+    package func walk(_ document: UnsafeRawBufferPointer, _ isLast: (_ path: Int, JSONNode) -> Bool)
+        -> Outcome
     {
         var cursor = unsafe JSONCursor(document)
-        var progress: Progress = (finals, 0)
-        let isValid = visitValue(&cursor, in: initials, maxDepth: Self.maxDepth, &progress, isLast)
-        return isValid && cursor.finish() ? progress.lastEntered : nil
+        var progress: Progress = (finals, .invalid)
+        let isValid = visitValue(
+            &cursor, in: initials, maxDepth: JSONNode.maxDepth, &progress, isLast)
+        return isValid && cursor.finish() ? .complete : progress.failure
     }
 
-    /// Reads a value that the states `set` lead to. Returns false if the syntax is invalid.
+    /// Reads a value that the states `set` lead to. Returns false to end the pass.
     @inline(__always)
     private func visitValue(
         _ cursor: inout JSONCursor, in set: UInt64, maxDepth: Int, _ progress: inout Progress,
-        _ isLast: (JSONSelection) -> Bool
+        _ isLast: (_ path: Int, JSONNode) -> Bool
     ) -> Bool {
         guard set != 0, progress.pending != 0 else { return cursor.skipValue(maxDepth: maxDepth) }
         let first = cursor.peek()
         let start = cursor.index
-        progress.lastEntered = start
         let isContainer = first == UInt8(ascii: "{") || first == UInt8(ascii: "[")
         let isValid =
             isContainer && maxDepth > 0
@@ -116,11 +122,15 @@ package struct JSONPathMatcher: Sendable {
             }
             : cursor.skipValue(maxDepth: maxDepth)
         guard isValid else { return false }
+        if set & ~(finals | inherited) != 0, first == UInt8(ascii: "\""),
+            mayHoldDocument(cursor.node(from: start))
+        {
+            progress.failure = .undecided
+            return false
+        }
         let finished = filter(set & progress.pending) { state in
-            let value = JSONSelection(
-                path: state.path, range: start..<cursor.index, first: first,
-                hasEscape: cursor.hasEscape)
-            return holds(state, first, value.range, cursor) && isLast(value)
+            holds(state, first, start..<cursor.index, cursor)
+                && isLast(state.path, cursor.node(from: start))
         }
         progress.pending &= ~finished
         return true
@@ -129,27 +139,32 @@ package struct JSONPathMatcher: Sendable {
     @inline(never)
     private func visitItems(
         _ outer: inout JSONCursor, of set: UInt64, maxDepth: Int, _ progress: inout Progress,
-        _ isLast: (JSONSelection) -> Bool
+        _ isLast: (_ path: Int, JSONNode) -> Bool
     ) -> Bool {
         var cursor = outer
         defer { outer = cursor }
         let isObject = !cursor.skip("[") && cursor.skip("{")
         let close: Unicode.Scalar = isObject ? "}" : "]"
         if cursor.skip(close) { return true }
-        let lengths = set & (onAnyName | inherited) == 0 ? nameLengths : .max
-        var index = 0
+        let lengths = set & (onAny | inherited) == 0 ? nameLengths : .max
+        var (index, seen) = (0, UInt64.zero)
         repeat {
             let advancing: UInt64
             if isObject {
                 guard let name = cursor.readName(withOneOf: lengths, maxDepth: maxDepth) else {
                     break
                 }
-                advancing = set & onAnyName | filter(set & onName) { isName(name, cursor, of: $0) }
+                advancing = filter(set & onName) { isName(name, cursor, of: $0) }
+                guard advancing & seen == 0 else {
+                    progress.failure = .undecided
+                    return false
+                }
+                seen |= advancing
             } else {
-                advancing = set & onAnyIndex | filter(set & onIndex) { $0.index == index }
+                advancing = filter(set & onIndex) { $0.index == index }
                 index += 1
             }
-            let next = advancing << 1 | set & inherited
+            let next = (advancing | set & onAny) << 1 | set & inherited
             guard visitValue(&cursor, in: next, maxDepth: maxDepth, &progress, isLast) else {
                 return false
             }

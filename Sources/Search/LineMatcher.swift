@@ -73,7 +73,7 @@ package struct LineMatcher: Sendable {
     @inline(never)
     private mutating func hasFilteredMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
         unsafe jsonFilter.mayMatch(bytes) && hasMatch(bytes) && meetsConditions(bytes)
-            && jsonFilter.evaluate(bytes)
+            && jsonFilter.evaluate(bytes) == true
     }
 
     /// Returns whether a document passes the query's JSON filter and further patterns.

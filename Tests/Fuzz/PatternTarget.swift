@@ -17,11 +17,22 @@ enum PatternTarget: FuzzTarget {
             guard let globs = try? PathGlobs([input.text(0)]) else { return }
             _ = (globs.admits(subject), globs.excludes(directory: subject))
         case .redisGlob: _ = RedisGlob.matches(input[0][...], subject[...])
-        case .jsonPath: _ = (try? JSONFilter(input.text(0)))?.matches(subject.span.bytes)
+        case .jsonPath: subject.withUnsafeBytes { checkPath(input.text(0), in: $0) }
         case .accessRules: checkAccess(rules: input.text(0), to: subject)
         case .fixedString: grep(input, isLiteral: true)
         case nil: grep(input, isLiteral: false)
         }
+    }
+
+    /// Requires that the prefilter and the fast path change no answer of the general evaluator.
+    private static func checkPath(_ text: String, in document: UnsafeRawBufferPointer) {
+        guard let filter = try? JSONFilter(text) else { return }
+        _ = (filter.test(document, isFields: true), try? JSONQuery(text).ranges(in: document))
+        guard let expected = filter.evaluateInFull(document) else { return }
+        precondition(filter.test(document) == expected, "the fast path changed a verdict")
+        var extractor = try? JSONExtractor(text)
+        let isFound = extractor?.forEachValue(in: document) { _ in }
+        precondition(isFound != !expected, "a count and a test of existence disagree")
     }
 
     /// Applies ACL rules, and requires that storing the account changes no decision about a key.
@@ -72,12 +83,16 @@ enum PatternTarget: FuzzTarget {
             FuzzInput.seed(
                 Language.jsonPath.rawValue,
                 text: [#"$.a[1].b == "x""#, #"{"a":[1.5e3,{"b":"\u0078"}],"c":null}"#]),
+            FuzzInput.seed(
+                Language.jsonPath.rawValue,
+                text: ["$.a[?match(@.b, $.p)]['b',-1,::2]", #"{"a":"[{\"b\":\"x\"}]","p":"."}"#]),
         ]
     }
 
     static let dictionary = #"""
         (?i) (?x) (?-u) (?s: (?P<a> \b \B \A \z \< \w \S \pL \x{10ffff} \xff [^ [:word:] && -- ~~
         {0} {2,} {1,64} *? ** {a,b} [*] .. != <= true null ſ K é
+        [?@ [-1] [::-1] length( count( value( match( search(
         allkeys resetkeys allcommands +@all -@read %RW~ reset db=0,1 alldbs
         """#.words
 }

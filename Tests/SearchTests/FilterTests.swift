@@ -65,7 +65,7 @@ struct FilterTests {
         ("$.n > 3", true), ("$.n >= 3.5", true), ("$.n < 3.5", false), ("$.n == 3.5", true),
         ("$.ok == true", true), ("$.ok == false", false), ("$.none == null", true),
         ("$.none", true), ("$.tags[0] == 'a'", true), ("$.tags[2]", false),
-        ("$.tags[*] == 'b'", true), ("$.tags == 'b'", false), ("$.user.name == 'Ann é\n'", true),
+        ("$.tags[*] == 'b'", true), ("$.tags == 'b'", false), ("$.user.name == 'Ann é\\n'", true),
         ("$.user.ids[*] > 200", true), ("$.user.ids[*] > 300", false), ("$.user.*", true),
         ("$['dotted.name'].x", true), ("$.deep[1][0].n <= -2000", true), ("$..n == -2000", true),
         ("$.*.name", true), ("$.emoji == '😀'", true), ("$.level > 5", false), ("$..x[0]", false),

@@ -28,7 +28,12 @@ struct JSONExpressionTests {
             (".status", "$.status"), ("$.a =~ 'x'", "search("), ("!$.a == 1", "parentheses"),
             (String(repeating: "(", count: 33), "32"), ("search($, 'a{257}')", "256"),
             (#"$ == 'App\Jobs'"#, "escape"), (#"$['\ud800']"#, "escape"),
-            (#"search($, '\bx')"#, "word boundary"),
+            (#"search($, '\bx')"#, "word boundary"), ("sum($.a) > 1", "sum()"),
+            ("$.a.length() > 1", ".length()"), ("$.a in [1]", "in is not"), ("$[(1)]", "script"),
+            ("$.a == [1]", "array"), ("@.a", "filter"), ("length($.a)", "compared"),
+            ("$[?@.* == 1]", "singular"), ("length($.*) == 1", "singular"), ("$[01]", "zeros"),
+            ("count(1) == 1", "path"), ("match($, 'a') == true", "values"), ("$.1", "['0']"),
+            ("$" + String(repeating: "[?@", count: 33), "32"),
         ] as [(String, String)])
     func errors(_ text: String, _ hint: String) {
         let error = #expect(throws: PatternError.self) { try JSONFilter(text) }
@@ -63,7 +68,7 @@ struct JSONExpressionTests {
         let isFound = Array(document.utf8).withUnsafeBytes { bytes in
             extractor.forEachValue(in: bytes) { values.append(String(decoding: $0, as: UTF8.self)) }
         }
-        #expect(values == expected && isFound != expected.isEmpty)
+        #expect(values == expected && (isFound == true) != expected.isEmpty)
         #expect(throws: PatternError.self) { try JSONExtractor(path + " == 1") }
     }
 }

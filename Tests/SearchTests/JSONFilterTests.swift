@@ -55,7 +55,8 @@ struct JSONFilterTests {
                 (kind == 4 ? space() + string() + space() + ":" : "") + value(depth: depth - 1)
             }
             let content = space() + items.joined(separator: ",")
-            return space() + (kind == 4 ? "{\(content)}" : "[\(content)]") + space()
+            let container = kind == 4 ? "{\(content)}" : "[\(content)]"
+            return space() + (chance(8) ? jsonString(container) : container) + space()
         }
 
         /// Returns a document, of which one in four has a byte changed, added or removed.
@@ -68,14 +69,14 @@ struct JSONFilterTests {
             return text
         }
 
-        mutating func quoted() -> String { "'\(pick(Self.texts).replacing("\\", with: "\\\\"))'" }
+        mutating func quoted() -> String { jsonString(pick(Self.texts)) }
 
-        mutating func path() -> String {
+        mutating func path(mayCompare: Bool = true) -> String {
             var text = "$"
             for _ in 0..<pick([0, 1, 1, 1, 2, 2, 3]) {
                 text += pick([".a", "..a", "..b", ".*", ".*", "[*]", "[0]", "[2]", "[\(quoted())]"])
             }
-            guard !chance(4) else { return text }
+            guard mayCompare, !chance(4) else { return text }
             let operand = pick([quoted(), quoted(), pick(Self.numbers), pick(["true", "null"])])
             return text + pick(["==", "==", "==", "!=", "<", "<=", ">", ">="]) + operand
         }
@@ -98,16 +99,15 @@ struct JSONFilterTests {
             let text = isNegated ? "!(\(inner))" : inner
             var filter = try JSONFilter(text)
             if round % 2 == 0 { filter.adapt(to: sample) }
-            let paths = filter.paths
-            func holds(_ tree: JSONTree) -> Bool {
-                // The parser turns != on a singular path into the negation of ==.
-                let results = zip(parts, paths).map { part, path in
-                    tree.satisfies(path) != (path.isSingular && part.contains("!="))
-                }
-                return (isOr ? results.contains(true) : !results.contains(false)) != isNegated
-            }
+            let expression = try #require(filter.expression)
+            #expect(filter.hasFastPath)
             for (document, tree) in zip(documents, trees) {
-                let expected = tree.map(holds) ?? false
+                let verdict = tree?.satisfies(expression)
+                let both = document.withUnsafeBytes {
+                    [filter.evaluate($0), filter.evaluateInFull($0)]
+                }
+                #expect(both == [verdict, verdict], "\(text)")
+                let expected = verdict == true
                 let isMatch = filter.matches(document.span.bytes)
                 #expect(isMatch == expected, "\(text) \(String(decoding: document, as: UTF8.self))")
                 guard expected else { continue }
@@ -117,10 +117,36 @@ struct JSONFilterTests {
                 }
                 let clauses = filter.requiredStrings
                 withStrings += clauses.isEmpty ? 0 : 1
-                #expect(clauses.allSatisfy { $0.contains { document.contains($0) } }, "\(text)")
+                let unescaped = document.filter { $0 != UInt8(ascii: "\\") }
+                #expect(clauses.allSatisfy { $0.contains { unescaped.contains($0) } }, "\(text)")
             }
         }
         #expect(accepted > 500 && withStrings > 20)
+    }
+
+    @Test("counts select the same values with and without the fast path")
+    func extractorAgrees() throws {
+        var generator = Generator(random: SeededGenerator(seed: 7))
+        let documents = (0..<50).map { _ in generator.document() }
+        var total = 0
+        for _ in 0..<60 {
+            let path = generator.path(mayCompare: false)
+            let query = try JSONQuery(path)
+            var extractor = try JSONExtractor(path)
+            for document in documents {
+                var (fast, general) = ([[UInt8]: Int](), [[UInt8]: Int]())
+                document.withUnsafeBytes { bytes in
+                    let found = extractor.forEachValue(in: bytes) {
+                        fast[Array($0), default: 0] += 1
+                    }
+                    let expected = JSONEvaluator(bytes, entering: .encoded)?
+                        .forEachNode(of: query) { general[$0.text, default: 0] += 1 }
+                    #expect(found == expected && fast == general, "\(path)")
+                }
+                total += fast.count
+            }
+        }
+        #expect(total > 300)
     }
 
     @Test(
@@ -131,6 +157,8 @@ struct JSONFilterTests {
             ("search($, 'xyz')", ["xyz"]), ("search($, '(?i)xyz')", []),
             ("$.a == true && $.a == null", ["true", "null", #""a""#]), ("$[*] == 100", []),
             (#"$['"'] == '\\'"#, []), ("$ >= 'x'", []),
+            ("$.a[?'x' == @.b && !@.c]", [#""x""#, #""b""#, #""a""#]), ("$['a','b']", []),
+            ("$.a == $.b", []), ("count($.a) == 0", []), ("$[?@.a != 'x']", []),
         ] as [(String, [String])])
     func requiredStrings(_ text: String, _ expected: [String]) {
         var query = GrepQuery("")
@@ -141,7 +169,9 @@ struct JSONFilterTests {
     @Test("a document without a required string is not parsed, unless an escape may hide one")
     func prefilter() throws {
         var filter = try JSONFilter("$.status == 'ok'")
-        func isParsed(_ text: String) -> Bool { Array(text.utf8).withUnsafeBytes(filter.mayMatch) }
+        func isParsed(_ text: String) -> Bool {
+            Array(text.utf8).withUnsafeBytes { filter.mayMatch($0) }
+        }
         #expect(!isParsed(#"{"status":"failed\n"}"#))
         #expect(isParsed(#"{"status":"\u006fk"}"#) && isParsed(#"{"link":"ok"}"#))
         var sample = ByteSample()

@@ -2,6 +2,8 @@ import GrepvineDistCore
 import GrepvineDocuments
 import GrepvineJSON
 
+@testable import GrepvineSearch
+
 /// An oracle for JSON filters, which builds a tree with `JSONTokenizer` and selects lists of
 /// values. It shares only the parser of paths with the code under test.
 enum JSONTree {
@@ -41,7 +43,21 @@ enum JSONTree {
         }
     }
 
-    func satisfies(_ path: JSONPath) -> Bool {
+    /// Evaluates an expression that the fast path supports.
+    func satisfies(_ expression: JSONExpression) -> Bool {
+        switch expression {
+        case .not(let inner): !satisfies(inner)
+        case .and(let left, let right): satisfies(left) && satisfies(right)
+        case .or(let left, let right): satisfies(left) || satisfies(right)
+        case .exists(let query): satisfies(path: query.onePassPath())
+        case .comparison(.query(let query), let comparison, .literal(let value)):
+            satisfies(path: query.onePassPath(.init(comparison: comparison, value: value)))
+        default: satisfies(path: nil)
+        }
+    }
+
+    private func satisfies(path: JSONPath?) -> Bool {
+        guard let path else { preconditionFailure("the oracle lacks this kind of path") }
         let selected = path.steps.reduce([self]) { values, step in values.flatMap { $0[step] } }
         return selected.contains { value in path.condition.map(value.satisfies) ?? true }
     }
@@ -49,10 +65,13 @@ enum JSONTree {
     private subscript(step: JSONPath.Step) -> [JSONTree] {
         switch (step, self) {
         case (.name(let name), .object(let members)):
-            members.filter { $0.name == name }.map(\.value)
+            members.filter { $0.name == name }.suffix(1).map(\.value)
         case (.child, .object(let members)): members.map(\.value)
-        case (.child, .array(let elements)), (.element, .array(let elements)): elements
+        case (.child, .array(let elements)): elements
         case (.index(let index), .array(let elements)): Array(elements.dropFirst(index).prefix(1))
+        case (.descendant, .scalar): []
+        case (_, .scalar(.text(let text))) where text.first { $0 > 32 } != UInt8(ascii: "\""):
+            JSONTree(text)?[step] ?? []
         case (.descendant(let name), _): self[.name(name)] + self[.child].flatMap { $0[step] }
         default: []
         }

@@ -72,7 +72,7 @@ struct GlushkovNFA: Sendable {
             else {
                 throw PatternError(
                     "pattern is too large: its optional parts need too many automaton transitions",
-                    at: 0)
+                    at: 0, isOverLimit: true)
             }
         }
     }

@@ -28,7 +28,7 @@ struct ThompsonNFA {
         else {
             throw PatternError(
                 "pattern is too large: it exceeds the limit of \(PatternLimits.maxPositions)"
-                    + " characters after expanding repetitions", at: 0)
+                    + " characters after expanding repetitions", at: 0, isOverLimit: true)
         }
         switch syntax {
         case .empty: return next

@@ -72,14 +72,16 @@ package enum JSONEscapes {
     }
 
     /// Calls `body` with excerpts of those spellings that have every `Gram` that `text` lacks.
+    /// It continues for JSON within `depth` strings, which a JSON path can reach.
     static func forEachExcerpt(
-        of text: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+        of text: UnsafeRawBufferPointer, depth: Int = EmbeddedDocuments.maxDepth,
+        _ body: (UnsafeRawBufferPointer) -> Void
     ) {
         guard let excerpts = unsafe unescaped(text, isAbridged: true) else { return }
         unsafe excerpts.withUnsafeBytes(body)
-        guard excerpts.contains(backslash) else { return }
+        guard depth > 0, excerpts.contains(backslash) else { return }
         unsafe unescaped(text)?.withUnsafeBytes {
-            _ = unsafe unescaped($0, isAbridged: true)?.withUnsafeBytes(body)
+            unsafe forEachExcerpt(of: $0, depth: depth - 1, body)
         }
     }
 

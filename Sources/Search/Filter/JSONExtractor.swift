@@ -2,38 +2,52 @@ import GrepvineDocuments
 
 /// Reads the values that a JSON path selects, in the form of `GrepGrouping.jsonPath`.
 package struct JSONExtractor: Sendable {
-    private var matcher = JSONPathMatcher()
-    private let isSingular: Bool
+    private let query: JSONQuery
+    private let scope: EmbeddedDocuments.Scope
+    private var matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
+    private var hasFastPath = false
     private var buffer: [UInt8] = []
 
-    package init(_ path: String) throws(PatternError) {
-        var parser = JSONPathParser(path)
-        let parsed = try parser.parsePath()
-        isSingular = parsed.isSingular
-        _ = matcher.add(parsed, number: 0)
+    /// - Parameter isRaw: Whether the path steps only into strings that hold plain JSON.
+    package init(_ path: String, isRaw: Bool = false) throws(PatternError) {
+        (query, scope) = (try JSONQuery(path), isRaw ? .json : .encoded)
+        // Two descendant segments can select a node repeatedly, but the matcher reports it once.
+        if query.segments.count(where: \.isDescendant) <= 1, let path = query.onePassPath() {
+            hasFastPath = matcher.add(path, number: 0)
+        }
     }
 
-    /// Calls `body` for each value. Returns false if there is none or the JSON is invalid.
+    /// Calls `body` for each value, in no particular order, and returns whether there is one.
+    /// Returns nil, without any call, if the JSON is invalid or a limit is reached.
     package mutating func forEachValue(
         in document: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
-    ) -> Bool {
-        var last: JSONSelection?
+    ) -> Bool? {
+        guard hasFastPath else { return unsafe evaluate(document, body) }
+        var last: JSONNode?
         var count = 0
-        let lastEntered = unsafe matcher.walk(document) { value in
+        let outcome = unsafe matcher.walk(document) { _, value in
             (last, count) = (value, count + 1)
             return false
         }
-        guard let lastEntered, let only = last else { return false }
-        // As in jq, a duplicate name replaces the earlier member with all that it contains.
-        if isSingular, lastEntered != only.range.lowerBound { return false }
-        if isSingular || count == 1 {
-            unsafe only.withText(in: document, buffer: &buffer, body)
+        guard outcome == .complete else {
+            return outcome == .invalid ? nil : unsafe evaluate(document, body)
+        }
+        if count <= 1 {
+            unsafe last?.withText(buffer: &buffer, body)
         } else {
-            _ = unsafe matcher.walk(document) { value in
-                unsafe value.withText(in: document, buffer: &buffer, body)
+            _ = unsafe matcher.walk(document) { _, value in
+                unsafe value.withText(buffer: &buffer, body)
                 return false
             }
         }
-        return true
+        return count > 0
+    }
+
+    @inline(never)
+    private mutating func evaluate(
+        _ document: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+    ) -> Bool? {
+        let evaluator = unsafe JSONEvaluator(document, entering: scope)
+        return evaluator?.forEachNode(of: query) { unsafe $0.withText(buffer: &buffer, body) }
     }
 }

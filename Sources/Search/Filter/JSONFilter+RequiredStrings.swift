@@ -8,44 +8,41 @@ import GrepvineDocuments
 /// the filter without containing the strings. Numbers have many spellings and contribute nothing.
 extension JSONFilter {
     /// An AND of ORs of byte strings, not case-folded. A document that passes the filter and has no
-    /// `\u` and no `\/` contains a string of each clause, though not necessarily in the same line.
-    /// Compared values come before member names, because they are usually rarer.
+    /// `\u` and no `\/` contains a string of each clause, in its own text or in one of its
+    /// `EmbeddedDocuments`. Compared values come before member names, being usually rarer.
     package var requiredStrings: [[[UInt8]]] {
         guard let expression else { return [] }
-        let values = expression.clauses(requiredValues)
-        let all = expression.clauses { number in
-            let names: [[[UInt8]]] = paths[number].requiredNames.map { [$0] }
-            return requiredValues(ofPath: number) + names
-        }
+        let all = expression.clauses(withNames: false) + expression.clauses(withNames: true)
         var found: [[[UInt8]]] = []
-        for clause in values + all where !found.contains(clause) { found.append(clause) }
+        for clause in all where !found.contains(clause) { found.append(clause) }
         return found
-    }
-
-    private func requiredValues(ofPath number: Int) -> [[[UInt8]]] {
-        if let value = paths[number].requiredValue { return [[value]] }
-        guard let search = searches[number] else { return [] }
-        return RequiredLiterals(search.syntax).choices.filter { literals in
-            literals.allSatisfy { $0 == Literal($0.bytes) && JSONPath.quoted($0.bytes) != nil }
-        }.map { $0.map(\.bytes) }
     }
 }
 
-extension JSONFilter.Expression {
+extension JSONExpression {
     /// Returns the clauses that the expression, or its negation, requires.
-    fileprivate func clauses(isNegated: Bool = false, _ ofPath: (Int) -> [[[UInt8]]]) -> [[[UInt8]]]
-    {
+    fileprivate func clauses(isNegated: Bool = false, withNames: Bool) -> [[[UInt8]]] {
         switch self {
-        case .path(let number): return isNegated ? [] : ofPath(number)
-        case .not(let inner): return inner.clauses(isNegated: !isNegated, ofPath)
+        case .not(let inner): return inner.clauses(isNegated: !isNegated, withNames: withNames)
         case .and(let first, let second), .or(let first, let second):
-            let left = first.clauses(isNegated: isNegated, ofPath)
-            let right = second.clauses(isNegated: isNegated, ofPath)
+            let left = first.clauses(isNegated: isNegated, withNames: withNames)
+            let right = second.clauses(isNegated: isNegated, withNames: withNames)
             if case .and = self, !isNegated { return left + right }
             if case .or = self, isNegated { return left + right }
             guard let one = left.first, let other = right.first else { return [] }
             let either: [[UInt8]] = one + other.filter { !one.contains($0) }
-            return [either] + left.filter { right.contains($0) }
+            return [either] + left.filter { $0 != either && right.contains($0) }
+        case _ where isNegated: return []
+        case .exists(let query): return query.clauses(withNames: withNames)
+        case .comparison(.query(let query), let comparison, .literal(let value)),
+            .comparison(.literal(let value), let comparison, .query(let query)):
+            return (comparison == .equal ? value.clauses : []) + query.clauses(withNames: withNames)
+        case .regex(.query(let query), let regex):
+            let choices = RequiredLiterals(regex.syntax).choices.filter { literals in
+                literals.allSatisfy { $0 == Literal($0.bytes) && $0.bytes.needsNoEscape }
+            }
+            return choices.map { $0.map(\.bytes) } + query.clauses(withNames: withNames)
+        case .comparison, .regex, .computedRegex: return []
         }
     }
 }
@@ -62,31 +59,34 @@ extension GrepQuery {
     }
 }
 
-extension JSONPath {
-    fileprivate var requiredValue: [UInt8]? {
-        guard let condition, condition.comparison == .equal else { return nil }
-        switch condition.value {
-        case .null: return Array("null".utf8)
-        case .bool(let value): return Array(String(value).utf8)
-        case .text(let text): return Self.quoted(text)
-        case .number: return nil
-        }
-    }
-
-    /// The member names of the path, the innermost first.
-    fileprivate var requiredNames: [[UInt8]] {
-        steps.reversed().compactMap { step in
-            switch step {
-            case .name(let name), .descendant(let name): Self.quoted(name)
-            case .index, .child, .element: nil
+extension JSONQuery {
+    /// Returns the clauses that hold if the query selects a node, the innermost first.
+    fileprivate func clauses(withNames: Bool) -> [[[UInt8]]] {
+        segments.reversed().flatMap { segment -> [[[UInt8]]] in
+            switch segment.onlySelector {
+            case .name(let name) where withNames: JSONScalar.text(name).clauses
+            case .filter(let expression): expression.clauses(withNames: withNames)
+            default: []
             }
         }
     }
+}
 
-    /// Returns a string in quotes, or nil if JSON must escape one of its characters.
-    fileprivate static func quoted(_ text: [UInt8]) -> [UInt8]? {
-        let quote = UInt8(ascii: "\"")
-        let isPlain = text.allSatisfy { $0 >= 0x20 && $0 != quote && $0 != UInt8(ascii: "\\") }
-        return isPlain ? [quote] + text + [quote] : nil
+extension JSONScalar {
+    /// The clause for the scalar's text, if it has one usual spelling.
+    fileprivate var clauses: [[[UInt8]]] {
+        let quote = [UInt8(ascii: "\"")]
+        switch self {
+        case .null: return [[Array("null".utf8)]]
+        case .bool(let value): return [[Array(String(value).utf8)]]
+        case .text(let text) where text.needsNoEscape: return [[quote + text + quote]]
+        case .text, .number: return []
+        }
+    }
+}
+
+extension [UInt8] {
+    fileprivate var needsNoEscape: Bool {
+        allSatisfy { $0 >= 0x20 && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }
     }
 }

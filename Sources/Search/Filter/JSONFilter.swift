@@ -4,73 +4,91 @@ import GrepvineDocuments
 /// A logical expression of JSON path predicates on one document. Each predicate is evaluated
 /// independently, so two predicates on an array may be satisfied by different elements.
 package struct JSONFilter: Sendable {
-    indirect enum Expression: Sendable {
-        case path(Int)
-        case not(Expression)
-        case and(Expression, Expression)
-        case or(Expression, Expression)
-    }
-
-    /// The regular expression of a call of `search`.
-    struct Search: Sendable {
-        let syntax: RegexAST
-        let nfa: BitParallelNFA
-    }
-
-    let expression: Expression?
-    let paths: [JSONPath]
-    let searches: [Search?]
+    let expression: JSONExpression?
+    private var scope = EmbeddedDocuments.Scope.encoded
+    /// Whether `matcher` can evaluate all predicates. Otherwise only `JSONEvaluator` is used.
+    private(set) var hasFastPath = false
+    /// Whether a path may step into a string other than the root.
+    private var hasNestedSteps = false
+    /// For each path, its regular expression if it is the argument of `match` or `search`.
+    private var searches: [IRegexp?] = []
     /// The set of the paths that have a search.
     private var searched = 0
     /// The expression without references: for each path, the path to consult next or a verdict.
     private var branches: [(ifTrue: Int, ifFalse: Int)] = []
+    private var firstBranch = 0
     private static let accept = -1
     private static let reject = -2
-    private var matcher = JSONPathMatcher()
+    private var matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
     /// The matchers for the other paths, if not all fit into one.
     private var others: [JSONPathMatcher] = []
     /// A scanner for one of `requiredStrings`, which rejects most documents without parsing them.
     private var prefilter: Prefilter?
 
-    /// The maximum number of predicates.
+    /// The maximum number of paths outside filter selectors.
     package static let maxPaths = 16
 
     /// Creates the filter without predicates, which any document passes, JSON or not.
-    init() { (expression, paths, searches) = (nil, [], []) }
+    init() { expression = nil }
 
-    var isEmpty: Bool { paths.isEmpty }
+    var isEmpty: Bool { expression == nil }
 
-    package init(_ text: String) throws(PatternError) {
-        var parser = JSONPathParser(text)
-        let root = try parser.parseFilter()
+    /// - Parameter isRaw: Whether paths step only into strings that hold plain JSON.
+    package init(_ text: String, isRaw: Bool = false) throws(PatternError) {
+        var parser = try JSONPathParser(text)
+        let root = try parser.parseCondition()
         expression = root
-        (paths, searches) = (parser.paths, parser.searches)
-        branches = Array(repeating: (0, 0), count: paths.count)
-        _ = link(root, Self.accept, Self.reject)
-        for (number, path) in paths.enumerated() {
-            if searches[number] != nil { searched |= 1 << number }
-            while !matcher.add(path, number: number) {
-                others.append(matcher)
-                matcher = JSONPathMatcher()
-            }
+        if isRaw { scope = .json }
+        if let first = link(root, Self.accept, Self.reject) {
+            (firstBranch, hasFastPath) = (first, true)
+        } else {
+            hasNestedSteps = true
         }
         prefilter = scannableStrings.first.map { Prefilter($0) }
     }
 
-    /// Sets the `branches` of an expression's paths, and returns its first path.
-    private mutating func link(_ expression: Expression, _ ifTrue: Int, _ ifFalse: Int) -> Int {
+    /// Adds an expression to the fast path. Returns its first path, or nil if it is too complex.
+    private mutating func link(_ expression: JSONExpression, _ ifTrue: Int, _ ifFalse: Int) -> Int?
+    {
+        let path: JSONPath?
+        var search: IRegexp?
         switch expression {
-        case .path(let number):
-            branches[number] = (ifTrue, ifFalse)
-            return number
         case .not(let inner): return link(inner, ifFalse, ifTrue)
-        case .and(let left, let right): return link(left, link(right, ifTrue, ifFalse), ifFalse)
-        case .or(let left, let right): return link(left, ifTrue, link(right, ifTrue, ifFalse))
+        case .and(let left, let right):
+            return link(right, ifTrue, ifFalse).flatMap { link(left, $0, ifFalse) }
+        case .or(let left, let right):
+            return link(right, ifTrue, ifFalse).flatMap { link(left, ifTrue, $0) }
+        case .exists(let query): path = query.onePassPath()
+        case .comparison(.query(let query), let comparison, .literal(let value)):
+            path = query.onePassPath(JSONPath.Condition(comparison: comparison, value: value))
+        case .regex(.query(let query), let regex): (path, search) = (query.onePassPath(), regex)
+        case .comparison, .regex, .computedRegex: path = nil
         }
+        guard let path else { return nil }
+        let number = branches.count
+        branches.append((ifTrue, ifFalse))
+        searches.append(search)
+        if search != nil { searched |= 1 << number }
+        if path.steps.count > 1 { hasNestedSteps = true }
+        while !matcher.add(path, number: number) {
+            others.append(matcher)
+            matcher = JSONPathMatcher(mayHoldDocument: EmbeddedDocuments.mayExist)
+        }
+        return number
     }
 
+    /// The required strings. Within another string, a backslash precedes the closing quote.
     private var scannableStrings: [ByteSequences] {
-        requiredStrings.prefix(8).map { ByteSequences(literals: $0.map(Literal.init)) }
+        requiredStrings.prefix(8).map { clause in
+            ByteSequences(
+                clause.map { string in
+                    var sets = Literal(string).byteSets
+                    if string.last == UInt8(ascii: "\"") {
+                        sets[sets.count - 1].insert(UInt8(ascii: "\\"))
+                    }
+                    return Array(sets.prefix(Prefilter.maxLength))
+                })
+        }
     }
 
     /// Scans for the required string that is rarest in `sample`.
@@ -78,53 +96,98 @@ package struct JSONFilter: Sendable {
         prefilter = sample.bestPrefilter(among: scannableStrings)
     }
 
-    /// Returns whether the expression holds. Returns false if the document is not a single valid
-    /// JSON text.
+    /// Returns whether the document can be tested and the expression holds.
     package func matches(_ document: RawSpan) -> Bool {
-        unsafe document.withUnsafeBytes { unsafe mayMatch($0) && evaluate($0) }
+        unsafe document.withUnsafeBytes { unsafe test($0) == true }
+    }
+
+    /// Returns whether the expression holds, or nil if the document is not valid JSON or exceeds a
+    /// limit. A text that lacks a required string and resembles JSON gives false without a check.
+    ///
+    /// - Parameters:
+    ///   - isFields: Whether the document is a hash or a stream entry. A member that spells a
+    ///     number then compares as one with numbers and with other such members.
+    ///   - mayBeEncoded: False if the document's `ValueForms` are known not to be `encoded`.
+    @inline(__always)
+    package func test(
+        _ document: UnsafeRawBufferPointer, isFields: Bool = false, mayBeEncoded: Bool = true
+    ) -> Bool? {
+        if isFields { return unsafe evaluateInFull(document, isFields: true) }
+        if unsafe mayMatch(document, mayBeEncoded: mayBeEncoded) {
+            return unsafe evaluate(document)
+        }
+        return unsafe Self.resemblesJSON(document) ? false : nil
     }
 
     /// Returns false if a document lacks a required string in every spelling.
     @inline(__always)
-    func mayMatch(_ document: UnsafeRawBufferPointer) -> Bool {
+    func mayMatch(_ document: UnsafeRawBufferPointer, mayBeEncoded: Bool = true) -> Bool {
         guard let prefilter else { return true }
         return unsafe prefilter.first(in: document, from: 0, to: document.count) != nil
-            || Self.hasOptionalEscape(document)
+            || Self.hasOptionalEscape(document) || mayBeEncoded && mayReachEncoded(document)
     }
 
-    /// Parses a document and returns whether the expression holds.
+    private func mayReachEncoded(_ document: UnsafeRawBufferPointer) -> Bool {
+        unsafe (hasNestedSteps || document.first != UInt8(ascii: "{")) && scope == .encoded
+            && ValueForms(of: document) == .encoded
+    }
+
+    /// Returns whether a text is valid JSON, or begins and ends like an object or array.
     @inline(__always)
-    func evaluate(_ document: UnsafeRawBufferPointer) -> Bool {
-        if isEmpty { return true }
-        guard var holding = unsafe holdingPaths(of: matcher, in: document) else { return false }
-        for other in others { holding |= unsafe holdingPaths(of: other, in: document) ?? 0 }
-        var next = 0
+    private static func resemblesJSON(_ text: UnsafeRawBufferPointer) -> Bool {
+        guard text.count > 2 else { return unsafe JSONNode(text) != nil }
+        let last = unsafe text[text.count - (text[text.count - 1] == 10 ? 2 : 1)]
+        switch unsafe (Unicode.Scalar(text[0]), Unicode.Scalar(text[1]), Unicode.Scalar(last)) {
+        case ("{", "\"", "}"), ("{", "\n", "}"), ("{", " ", "}"): return true
+        case ("[", "\"", "]"), ("[", "\n", "]"), ("[", "{", "]"), ("[", "[", "]"): return true
+        default: return unsafe JSONNode(text) != nil
+        }
+    }
+
+    /// Parses a document and returns whether the expression holds, or nil as `test` does.
+    @inline(__always)
+    func evaluate(_ document: UnsafeRawBufferPointer) -> Bool? {
+        guard hasFastPath else { return isEmpty ? true : unsafe evaluateInFull(document) }
+        var holding = 0
+        var outcome = unsafe addPaths(of: matcher, in: document, to: &holding)
+        for other in others where outcome == .complete {
+            outcome = unsafe addPaths(of: other, in: document, to: &holding)
+        }
+        guard outcome == .complete else {
+            return outcome == .invalid ? nil : unsafe evaluateInFull(document)
+        }
+        var next = firstBranch
         while next >= 0 {
             next = holding & (1 &<< next) != 0 ? branches[next].ifTrue : branches[next].ifFalse
         }
         return next == Self.accept
     }
 
-    /// Returns a set of paths, or nil if the document is not valid JSON.
-    private func holdingPaths(of matcher: JSONPathMatcher, in text: UnsafeRawBufferPointer) -> Int?
+    /// Tests a document without the prefilter and the fast path.
+    @inline(never)
+    package func evaluateInFull(_ document: UnsafeRawBufferPointer, isFields: Bool = false) -> Bool?
     {
-        var holding = 0
-        let end = unsafe matcher.walk(text) { value in
-            let bit: Int = 1 &<< value.path
-            if searched & bit != 0, unsafe !search(value, in: text) { return false }
+        guard let expression else { return true }
+        return unsafe JSONEvaluator(document, entering: scope, isFields: isFields)?.test(expression)
+    }
+
+    /// Adds the paths that hold to a set.
+    private func addPaths(
+        of matcher: JSONPathMatcher, in text: UnsafeRawBufferPointer, to holding: inout Int
+    ) -> JSONPathMatcher.Outcome {
+        unsafe matcher.walk(text) { path, value in
+            let bit: Int = 1 &<< path
+            if searched & bit != 0, !search(value, path: path) { return false }
             holding |= bit
             return true
         }
-        return end == nil ? nil : holding
     }
 
     @inline(never)
-    private func search(_ value: JSONSelection, in document: UnsafeRawBufferPointer) -> Bool {
-        guard value.isString, var nfa = searches[value.path]?.nfa else { return false }
-        var (buffer, poller, isMatch) = ([UInt8](), CancellationPoller(), false)
-        unsafe value.withText(in: document, buffer: &buffer) { text in
-            isMatch = unsafe nfa.matches(text, from: 0, to: text.count, &poller)
-        }
+    private func search(_ value: JSONNode, path: Int) -> Bool {
+        guard value.isString, let regex = searches[path] else { return false }
+        var (buffer, isMatch) = ([UInt8](), false)
+        unsafe value.withText(buffer: &buffer) { isMatch = unsafe regex.matches($0) }
         return isMatch
     }
 

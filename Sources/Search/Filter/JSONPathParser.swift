@@ -1,180 +1,247 @@
 import GrepvineDocuments
 
-/// Parses JSON paths and logical expressions of them (RFC 9535, section 2.3.5).
+/// Parses JSON paths and logical expressions of them, and checks that they are well-typed. Section
+/// numbers refer to RFC 9535.
 struct JSONPathParser {
     private let scalars: [Unicode.Scalar]
     private var next = 0
+    private var depth = 0
     private var positions = 0
-    private(set) var paths: [JSONPath] = []
-    /// For each path, its regular expression if it is the argument of `search`.
-    private(set) var searches: [JSONFilter.Search?] = []
+    /// The number of paths outside filter selectors.
+    private var pathCount = 0
+    private var isInFilter = false
 
     private static let maxNesting = 32
-    /// The NFA positions of all searches, which bound the work for each byte of a document.
-    private static let maxPositions = 256
+    private static let maxInteger = 1 << 53 - 1
 
-    init(_ text: String) { scalars = Array(text.unicodeScalars) }
+    init(_ text: String) throws(PatternError) {
+        guard text.utf8.count <= PatternLimits.maxLength else {
+            throw PatternError(
+                "JSON path is \(text.utf8.count) bytes, the limit is \(PatternLimits.maxLength)",
+                at: 0)
+        }
+        scalars = Array(text.unicodeScalars)
+    }
 
-    mutating func parseFilter() throws(PatternError) -> JSONFilter.Expression {
-        let expression = try disjunction(depth: 0)
+    mutating func parseCondition() throws(PatternError) -> JSONExpression {
+        let expression = try disjunction()
         guard peek == nil else { throw failure("expected &&, || or the end of the filter") }
         return expression
     }
 
-    mutating func parsePath() throws(PatternError) -> JSONPath {
-        let parsed = try path()
+    mutating func parseQuery() throws(PatternError) -> JSONQuery {
+        let parsed = try query()
         guard peek == nil else { throw failure("expected only a path, without a comparison") }
         return parsed
     }
 
-    private mutating func disjunction(depth: Int) throws(PatternError) -> JSONFilter.Expression {
-        var left = try operand(depth: depth)
-        while skip(token: "&&") { left = .and(left, try operand(depth: depth)) }
-        guard skip(token: "||") else { return left }
-        return .or(left, try disjunction(depth: depth))
+    private mutating func disjunction() throws(PatternError) -> JSONExpression {
+        var left = try term()
+        while skip(token: "&&") { left = .and(left, try term()) }
+        return skip(token: "||") ? .or(left, try disjunction()) : left
     }
 
-    private mutating func operand(depth: Int) throws(PatternError) -> JSONFilter.Expression {
+    private mutating func term() throws(PatternError) -> JSONExpression {
         let isNegated = skip(token: "!")
-        let expression: JSONFilter.Expression
-        if skip(token: "(") {
-            guard depth < Self.maxNesting else {
-                throw failure("nesting depth exceeds the limit of \(Self.maxNesting)")
-            }
-            expression = try disjunction(depth: depth + 1)
-            guard skip(token: ")") else { throw failure("expected &&, || or )") }
-        } else if skip(token: "search(") {
-            expression = try search()
+        let expression: JSONExpression
+        if try open("(") {
+            expression = try disjunction()
+            try close(")", expected: "&&, || or )")
+        } else if try open("match(") {
+            expression = try regexCall(isWhole: true)
+        } else if try open("search(") {
+            expression = try regexCall(isWhole: false)
         } else {
             expression = try predicate(isNegated: isNegated)
         }
         return isNegated ? .not(expression) : expression
     }
 
-    private mutating func predicate(isNegated: Bool) throws(PatternError) -> JSONFilter.Expression {
-        let subject = try path()
-        guard let scalar = peek, !"&|)".unicodeScalars.contains(scalar) else {
-            return try add(subject)
+    /// Parses a comparison or a test of existence.
+    private mutating func predicate(isNegated: Bool) throws(PatternError) -> JSONExpression {
+        let left = try operand()
+        guard let comparison = try comparison() else {
+            guard case .query(let query) = left else {
+                throw failure("a literal, length(), count() or value() must be compared")
+            }
+            return .exists(query)
         }
-        let comparison = try comparison()
         if isNegated { throw failure("a negated comparison needs parentheses: !($.a == 1)") }
-        // A missing value is unequal to every literal.
-        let isInverse = comparison == .notEqual && subject.isSingular
-        let condition = JSONPath.Condition(
-            comparison: isInverse ? .equal : comparison, value: try literal())
-        let test = try add(JSONPath(steps: subject.steps, condition: condition))
-        return isInverse ? .not(test) : test
+        let right = try operand()
+        if isInFilter { try requireSingular(left, right) }
+        guard comparison == .notEqual, left.isSingular, right.isSingular else {
+            return .comparison(left, comparison, right)
+        }
+        return .not(.comparison(left, .equal, right))
     }
 
-    private mutating func search() throws(PatternError) -> JSONFilter.Expression {
-        let subject = try path()
-        guard skip(token: ","), peek == "'" || peek == "\"" else {
-            throw failure("expected a comma and a quoted regular expression")
+    /// Parses an operator. Returns nil at the end of a term.
+    private mutating func comparison() throws(PatternError) -> JSONPath.Comparison? {
+        for text in ["==", "!=", "<=", ">=", "<", ">"] where skip(token: text) {
+            return JSONPath.Comparison(rawValue: text)
         }
+        guard let scalar = peek, !"&|)],".unicodeScalars.contains(scalar) else { return nil }
+        if skip(token: "=~") { throw failure("=~ is not supported: use search($.name, 'regex')") }
+        let found = String(String.UnicodeScalarView(scalars[next...].prefix { $0 > " " }))
+        throw failure("expected ==, !=, <, <=, > or >=; \(found) is not supported")
+    }
+
+    /// Parses the arguments of `match` or `search`.
+    private mutating func regexCall(isWhole: Bool) throws(PatternError) -> JSONExpression {
+        let subject = try operand()
+        if isInFilter { try requireSingular(subject) }
+        guard skip(token: ",") else { throw failure("expected a comma and a regular expression") }
+        let call: JSONExpression
+        if isAtQuote {
+            call = .regex(subject, try regex(isWhole: isWhole))
+        } else {
+            let pattern = try operand()
+            try requireSingular(pattern)
+            call = .computedRegex(subject, pattern: pattern, isWhole: isWhole)
+        }
+        try close(")", expected: ") after two arguments")
+        guard try comparison() == nil else { throw logicalResultAsValue }
+        return call
+    }
+
+    private mutating func regex(isWhole: Bool) throws(PatternError) -> IRegexp {
         let start = next + 1
-        let pattern = String(decoding: try quoted(isPattern: true), as: UTF8.self)
-        var parser = PatternParser(pattern, ignoringCase: false)
-        parser.flags.isIRegexp = true
-        let syntax: RegexAST
-        do throws(PatternError) { syntax = try parser.pattern() } catch {
+        let source = IRegexp.Source(pattern: try quoted(isPattern: true), isWhole: isWhole)
+        do throws(PatternError) {
+            let regex = try IRegexp(source, otherPositions: positions)
+            positions += regex.positionCount
+            return regex
+        } catch {
             throw PatternError(error.message, at: start + error.position)
         }
-        let automaton = try GlushkovNFA(syntax)
-        positions += automaton.positionCount
-        guard positions <= Self.maxPositions else {
-            throw failure("search() needs \(positions) states, the limit is \(Self.maxPositions)")
-        }
-        guard skip(token: ")") else { throw failure("expected )") }
-        return try add(subject, JSONFilter.Search(syntax: syntax, nfa: BitParallelNFA(automaton)))
     }
 
-    private mutating func add(_ path: JSONPath, _ search: JSONFilter.Search? = nil)
-        throws(PatternError) -> JSONFilter.Expression
-    {
-        guard paths.count < JSONFilter.maxPaths else {
+    private mutating func operand() throws(PatternError) -> JSONExpression.Operand {
+        if isAtQuote { return .literal(.text(try quoted())) }
+        if peek == "$" || peek == "@" { return .query(try query()) }
+        if peek == "[" || peek == "{" {
+            throw failure("array and object literals are not supported")
+        }
+        let word = take { Self.isInName($0) || $0 == "." || $0 == "+" }
+        if try open("(") { return try call(of: word) }
+        if word == "null" { return .literal(.null) }
+        if let value = Bool(word) { return .literal(.bool(value)) }
+        if let number = JSONNumber(validating: Array(word.utf8)) {
+            return .literal(.number(number))
+        }
+        throw PatternError(
+            "expected a path such as $.status, a quoted string, a number, true, false or null",
+            at: next - word.unicodeScalars.count)
+    }
+
+    /// Parses the argument of a function that returns a value (section 2.4).
+    private mutating func call(of name: String) throws(PatternError) -> JSONExpression.Operand {
+        if name == "match" || name == "search" { throw logicalResultAsValue }
+        guard ["length", "count", "value"].contains(name) else {
+            throw failure("\(name)() is not supported: use length, count, value, match or search")
+        }
+        let argument = try operand()
+        try close(")", expected: ") after the argument of \(name)()")
+        if name == "length" {
+            try requireSingular(argument)
+            return .length(argument)
+        }
+        guard case .query(let query) = argument else { throw failure("\(name)() takes a path") }
+        return name == "count" ? .count(query) : .value(query)
+    }
+
+    private var logicalResultAsValue: PatternError {
+        failure("match() and search() are conditions and cannot be used as values")
+    }
+
+    private func requireSingular(_ operands: JSONExpression.Operand...) throws(PatternError) {
+        guard operands.allSatisfy(\.isSingular) else {
+            throw failure("expected a singular path, which has only names and indexes")
+        }
+    }
+
+    private mutating func query() throws(PatternError) -> JSONQuery {
+        let position = next
+        let isRelative = isInFilter && skip("@")
+        if peek == "@", !isInFilter { throw failure("@ is allowed only in a filter: $.a[?@.b]") }
+        guard isRelative || skip("$") else {
+            throw failure("a JSON path begins with $, as in $.status")
+        }
+        if !isInFilter { pathCount += 1 }
+        guard pathCount <= JSONFilter.maxPaths else {
             throw failure("too many JSON paths, the limit is \(JSONFilter.maxPaths)")
         }
-        paths.append(path)
-        searches.append(search)
-        return .path(paths.count - 1)
+        var segments: [JSONQuery.Segment] = []
+        while let segment = try segment() { segments.append(segment) }
+        guard segments.count <= JSONPath.maxSteps else {
+            throw failure("JSON path has too many steps, the limit is \(JSONPath.maxSteps)")
+        }
+        return JSONQuery(segments: segments, isRelative: isRelative, position: position)
     }
 
-    private mutating func path() throws(PatternError) -> JSONPath {
+    private mutating func segment() throws(PatternError) -> JSONQuery.Segment? {
+        let start = next
         skipSpaces()
-        guard skip("$") else { throw failure("a JSON path begins with $, as in $.status") }
-        var steps: [JSONPath.Step] = []
-        while let step = try step() {
-            steps.append(step)
-            guard steps.count <= JSONPath.maxSteps else {
-                throw failure("JSON path has too many steps, the limit is \(JSONPath.maxSteps)")
-            }
-        }
-        skipSpaces()
-        return JSONPath(steps: steps, condition: nil)
-    }
-
-    private mutating func step() throws(PatternError) -> JSONPath.Step? {
-        if skip(".") {
-            if skip(".") { return .descendant(try name()) }
-            return skip("*") ? .child : .name(try name())
-        }
-        guard skip("[") else { return nil }
-        let step: JSONPath.Step
-        if skip("*") {
-            step = .element
-        } else if let quote = peek, quote == "'" || quote == "\"" {
-            step = .name(try quoted())
+        let hasDot = skip(".")
+        let isDescendant = hasDot && skip(".")
+        var selectors: [JSONQuery.Selector] = []
+        if isDescendant || !hasDot, try open("[") {
+            repeat { selectors.append(try selector()) } while skip(token: ",")
+            try close("]", expected: "a comma or ]")
+        } else if hasDot {
+            selectors = [skip("*") ? .wildcard : .name(try name())]
         } else {
-            step = .index(try index())
+            next = start
+            return nil
         }
-        guard skip("]") else { throw failure("expected ]") }
-        return step
+        return JSONQuery.Segment(selectors: selectors, isDescendant: isDescendant)
+    }
+
+    private mutating func selector() throws(PatternError) -> JSONQuery.Selector {
+        if isAtQuote { return .name(try quoted()) }
+        if skip("*") { return .wildcard }
+        if skip("?") {
+            let wasInFilter = isInFilter
+            isInFilter = true
+            defer { isInFilter = wasInFilter }
+            return .filter(try disjunction())
+        }
+        if peek == "(" { throw failure("script expressions are not supported: use [-1] or [?…]") }
+        let start = try integer()
+        if skip(token: ":") {
+            let end = try integer()
+            let step = skip(token: ":") ? try integer() : nil
+            return .slice(JSONQuery.Slice(start: start, end: end, step: step ?? 1))
+        }
+        guard let start else { throw failure("expected an index, a slice, a quoted name, * or ?") }
+        return .index(start)
     }
 
     private mutating func name() throws(PatternError) -> [UInt8] {
-        let start = next
-        while let scalar = peek, scalar == "_" || scalar == "-" || isLetter(scalar) { next += 1 }
-        guard next > start else { throw failure("expected a name") }
-        return utf8(scalars[start..<next])
-    }
-
-    private func isLetter(_ scalar: Unicode.Scalar) -> Bool {
-        scalar.properties.isAlphabetic || ("0"..."9").contains(scalar)
-    }
-
-    private mutating func index() throws(PatternError) -> Int {
-        let start = next
-        while let scalar = peek, ("0"..."9").contains(scalar) { next += 1 }
-        guard let value = Int(String(String.UnicodeScalarView(scalars[start..<next]))) else {
-            throw failure("expected an index, a quoted name or *")
+        guard let first = peek, Self.isInName(first), !Self.isInInteger(first) else {
+            throw failure("expected a name; write an index as [0] and other names as ['0']")
         }
+        let name = take(while: Self.isInName)
+        if peek == "(" {
+            throw failure("the method .\(name)() is not supported; call functions as length($.a)")
+        }
+        return Array(name.utf8)
+    }
+
+    private mutating func integer() throws(PatternError) -> Int? {
+        let text = take(while: Self.isInInteger)
+        if text.isEmpty { return nil }
+        guard let value = Int(text), String(value) == text, value.magnitude <= Self.maxInteger
+        else { throw failure("expected an integer within ±(2^53 - 1), without leading zeros") }
         return value
     }
 
-    private mutating func comparison() throws(PatternError) -> JSONPath.Comparison {
-        for text in ["==", "!=", "<=", ">=", "<", ">"] {
-            if let found = JSONPath.Comparison(rawValue: text), skip(token: text) { return found }
-        }
-        if skip(token: "=~") { throw failure("=~ is not supported: use search($.name, 'regex')") }
-        throw failure("expected ==, !=, <, <=, > or >=")
+    private static func isInInteger(_ scalar: Unicode.Scalar) -> Bool {
+        scalar == "-" || ("0"..."9").contains(scalar)
     }
 
-    private mutating func literal() throws(PatternError) -> JSONScalar {
-        if let quote = peek, quote == "'" || quote == "\"" { return .text(try quoted()) }
-        let word = scalars[next...].prefix { !" \t\n\r&|)".unicodeScalars.contains($0) }
-        let text = String(String.UnicodeScalarView(word))
-        next += text.unicodeScalars.count
-        switch text {
-        case "null": return .null
-        case "true": return .bool(true)
-        case "false": return .bool(false)
-        default:
-            let isDecimal = text.utf8.allSatisfy { "0123456789+-.eE".utf8.contains($0) }
-            guard isDecimal, Double(text)?.isFinite == true else {
-                throw failure("expected a quoted string, a number, true, false or null")
-            }
-            return .number(JSONNumber(Array(text.utf8)))
-        }
+    private static func isInName(_ scalar: Unicode.Scalar) -> Bool {
+        !scalar.isASCII || scalar == "_" || scalar.properties.isAlphabetic || isInInteger(scalar)
     }
 
     /// Parses a string in single or double quotes (section 2.3.1.1). A pattern keeps the escapes
@@ -185,11 +252,12 @@ struct JSONPathParser {
         var content: [Unicode.Scalar] = []
         while !skip(quote) {
             guard let scalar = peek else { throw failure("unclosed quote") }
+            guard scalar >= " " else { throw failure("a control character must be escaped") }
             if scalar != "\\" {
                 content.append(scalar)
                 next += 1
             } else if let escaped = escape(within: quote) {
-                if isPattern, scalars[next - 2..<next] == ["\\", "b"] {
+                if isPattern, !isInFilter, scalars[next - 2..<next] == ["\\", "b"] {
                     throw failure(#"write \\b for a word boundary, or \u0008 for a backspace"#)
                 }
                 content.append(escaped)
@@ -221,6 +289,30 @@ struct JSONPathParser {
     }
 
     private var peek: Unicode.Scalar? { next < scalars.count ? scalars[next] : nil }
+
+    private var isAtQuote: Bool { peek == "'" || peek == "\"" }
+
+    private mutating func take(while isIncluded: (Unicode.Scalar) -> Bool) -> String {
+        let run = scalars[next...].prefix(while: isIncluded)
+        next = run.endIndex
+        return String(String.UnicodeScalarView(run))
+    }
+
+    /// Moves past a token that begins a level of nesting, if it follows immediately.
+    private mutating func open(_ token: String) throws(PatternError) -> Bool {
+        guard peek == token.unicodeScalars.first, skip(token: token) else { return false }
+        depth += 1
+        guard depth <= Self.maxNesting else {
+            throw failure("nesting depth exceeds the limit of \(Self.maxNesting)")
+        }
+        return true
+    }
+
+    private mutating func close(_ bracket: Unicode.Scalar, expected: String) throws(PatternError) {
+        skipSpaces()
+        guard skip(bracket) else { throw failure("expected \(expected)") }
+        depth -= 1
+    }
 
     private mutating func skip(_ scalar: Unicode.Scalar) -> Bool {
         guard peek == scalar else { return false }

@@ -4,8 +4,11 @@ package struct PatternError: Error, Hashable, Sendable, CustomStringConvertible 
     package let message: String
     /// The 0-based offset of the error in the pattern, in Unicode scalars.
     package let position: Int
+    /// Whether a regular expression may be valid but is too large.
+    let isOverLimit: Bool
 
-    package init(_ message: String, at position: Int) {
+    package init(_ message: String, at position: Int, isOverLimit: Bool = false) {
+        self.isOverLimit = isOverLimit
         self.message = message
         self.position = position
     }

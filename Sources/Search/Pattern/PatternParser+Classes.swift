@@ -92,7 +92,9 @@ extension PatternParser {
     private mutating func charge(_ ranges: Int) throws(PatternError) {
         classRangeCount += flags.ignoresCase ? 2 * ranges : ranges
         guard classRangeCount <= PatternLimits.maxClassRanges else {
-            throw failure("pattern is too large: too many or too large character classes")
+            throw PatternError(
+                "pattern is too large: too many or too large character classes", at: next,
+                isOverLimit: true)
         }
     }
 

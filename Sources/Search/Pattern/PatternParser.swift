@@ -244,7 +244,7 @@ extension PatternParser {
             guard value <= PatternLimits.maxRepetition else {
                 throw PatternError(
                     "repetition count exceeds the limit of \(PatternLimits.maxRepetition)",
-                    at: start)
+                    at: start, isOverLimit: true)
             }
         }
         guard next > start else { throw failure("repetition needs a number") }
@@ -254,7 +254,9 @@ extension PatternParser {
     mutating func increaseDepth() throws(PatternError) {
         depth += 1
         guard depth <= PatternLimits.maxNesting else {
-            throw failure("nesting depth exceeds the limit of \(PatternLimits.maxNesting)")
+            throw PatternError(
+                "nesting depth exceeds the limit of \(PatternLimits.maxNesting)", at: next,
+                isOverLimit: true)
         }
     }
 

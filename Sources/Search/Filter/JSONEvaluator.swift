@@ -1,0 +1,300 @@
+import GrepvineDistCore
+import GrepvineDocuments
+
+/// Evaluates one query or condition on one document, within a limit on its work. This type defines
+/// the meaning of paths (docs/design/json-paths.md). The document must outlive the evaluator.
+final class JSONEvaluator {
+    /// A limit was reached, or a string could not be decoded.
+    private struct Untestable: Error {}
+
+    /// The value of an operand.
+    private enum Value {
+        case nothing
+        case scalar(JSONScalar)
+        case node(JSONNode)
+
+        init(_ count: Int) { self = .scalar(.number(JSONNumber(Array(String(count).utf8)))) }
+    }
+
+    /// The limits on work, whose unit is about the cost of reading one byte.
+    private static let (minWork, workPerByte, maxWork) = (4 << 20, 1024, 512 << 20)
+    private static let workPerStep = 32
+    private static let maxNodes = 1 << 20
+    private static let maxComputedRegexes = 64
+
+    private let root: JSONNode
+    private let isFields: Bool
+    private let embedded: EmbeddedDocuments
+    private var work = 0
+    /// The number of nodes in `absoluteResults` and in the lists of the segments in progress.
+    private var heldNodes = 0
+    /// The nodes of each query that begins with `$`, which a filter would select for every child.
+    private var absoluteResults: [Int: [JSONNode]] = [:]
+    /// The patterns that were taken from the document; nil for an invalid one.
+    private var regexes: [IRegexp.Source: IRegexp?] = [:]
+
+    /// Returns nil if the document is not valid JSON. See `JSONFilter.test` for `isFields`.
+    init?(
+        _ document: UnsafeRawBufferPointer, entering scope: EmbeddedDocuments.Scope,
+        isFields: Bool = false
+    ) {
+        guard let root = unsafe JSONNode(document) else { return nil }
+        (self.root, self.isFields) = (root, isFields)
+        embedded = EmbeddedDocuments(in: root, scope: scope, isFields: isFields)
+    }
+
+    /// Returns whether a condition holds, or nil if it cannot be tested.
+    func test(_ expression: JSONExpression) -> Bool? { try? holds(expression, at: root) }
+
+    /// Calls `body` with each selected node and returns whether there is one. Returns nil, without
+    /// any call, if the query cannot be evaluated.
+    func forEachNode(of query: JSONQuery, _ body: (JSONNode) -> Void) -> Bool? {
+        guard let nodes = try? select(query, at: root),
+            (try? charge(nodes.reduce(0) { $0 + $1.size })) != nil
+        else { return nil }
+        withExtendedLifetime(self) { nodes.forEach(body) }
+        return !nodes.isEmpty
+    }
+
+    private func charge(_ bytes: Int = 0) throws(Untestable) {
+        work += bytes + Self.workPerStep
+        let allowance = Self.minWork + Self.workPerByte * (root.size + embedded.size)
+        guard work <= min(allowance, Self.maxWork) else { throw Untestable() }
+    }
+
+    private func hold(_ count: Int) throws(Untestable) {
+        heldNodes += count
+        guard heldNodes <= Self.maxNodes else { throw Untestable() }
+        try charge(count * Self.workPerStep)
+    }
+
+    private func select(_ query: JSONQuery, at current: JSONNode) throws(Untestable) -> [JSONNode] {
+        if !query.isRelative, let known = absoluteResults[query.position] { return known }
+        var nodes = [query.isRelative ? current : root]
+        try hold(1)
+        for segment in query.segments where !nodes.isEmpty {
+            var selected: [JSONNode] = []
+            for node in nodes { try apply(segment, to: node, into: &selected) }
+            heldNodes -= nodes.count
+            nodes = selected
+        }
+        if query.isRelative {
+            heldNodes -= nodes.count
+        } else {
+            absoluteResults[query.position] = nodes
+        }
+        return nodes
+    }
+
+    private func apply(
+        _ segment: JSONQuery.Segment, to node: JSONNode, into selected: inout [JSONNode]
+    ) throws(Untestable) {
+        var node = node
+        if node.isString, !segment.isDescendant {
+            try charge(node.size)
+            node = embedded.document(in: node) ?? node
+            guard embedded.isComplete else { throw Untestable() }
+        }
+        guard node.isContainer else { return }
+        for selector in segment.selectors {
+            let found = try select(selector, in: node)
+            try hold(found.count)
+            selected += found
+        }
+        guard segment.isDescendant else { return }
+        try withChildren(of: node) { children throws(Untestable) in
+            for child in children { try apply(segment, to: child, into: &selected) }
+        }
+    }
+
+    private func select(_ selector: JSONQuery.Selector, in container: JSONNode) throws(Untestable)
+        -> [JSONNode]
+    {
+        switch selector {
+        case .name(let name):
+            try charge(container.size)
+            // As in jq, a duplicate name replaces the earlier member.
+            var last: JSONNode?
+            container.forEachChild { if $0?.spells(name) == true { last = $1 } }
+            return last.map { [$0] } ?? []
+        case .wildcard: return try withChildren(of: container) { $0 }
+        case .index(let index) where container.isArray:
+            return try withChildren(of: container) { elements in
+                let index = index < 0 ? index + elements.count : index
+                return elements.indices.contains(index) ? [elements[index]] : []
+            }
+        case .slice(let slice) where container.isArray:
+            return try withChildren(of: container) { elements in
+                slice.indexes(count: elements.count).map { elements[$0] }
+            }
+        case .index, .slice: return []
+        case .filter(let expression):
+            return try withChildren(of: container) { children throws(Untestable) in
+                var passing: [JSONNode] = []
+                for child in children where try holds(expression, at: child) {
+                    passing.append(child)
+                }
+                return passing
+            }
+        }
+    }
+
+    /// Calls `body` with the children of a node, which count towards `maxNodes` meanwhile.
+    private func withChildren<Result>(
+        of node: JSONNode, _ body: ([JSONNode]) throws(Untestable) -> Result
+    ) throws(Untestable) -> Result {
+        try charge(node.size)
+        var children: [JSONNode] = []
+        node.forEachChild { if heldNodes + children.count <= Self.maxNodes { children.append($1) } }
+        try hold(children.count)
+        defer { heldNodes -= children.count }
+        return try body(children)
+    }
+
+    private func holds(_ expression: JSONExpression, at node: JSONNode) throws(Untestable) -> Bool {
+        try charge()
+        switch expression {
+        case .not(let inner): return try !holds(inner, at: node)
+        case .and(let left, let right):
+            return try holds(left, at: node) ? holds(right, at: node) : false
+        case .or(let left, let right):
+            return try holds(left, at: node) ? true : holds(right, at: node)
+        case .exists(let query): return try !select(query, at: node).isEmpty
+        case .comparison(let left, let comparison, let right):
+            return try anyValue(of: left, at: node) { first throws(Untestable) in
+                try anyValue(of: right, at: node) { second throws(Untestable) in
+                    try compare(first, comparison, second)
+                }
+            }
+        case .regex(let subject, let regex): return try matches(subject, regex, at: node)
+        case .computedRegex(let subject, let pattern, let isWhole):
+            guard case .text(let text) = try scalar(of: value(of: pattern, at: node)),
+                let regex = try compile(IRegexp.Source(pattern: text, isWhole: isWhole))
+            else { return false }
+            return try matches(subject, regex, at: node)
+        }
+    }
+
+    private func matches(_ subject: JSONExpression.Operand, _ regex: IRegexp, at node: JSONNode)
+        throws(Untestable) -> Bool
+    {
+        try anyValue(of: subject, at: node) { value throws(Untestable) in
+            guard case .text(let text) = try scalar(of: value) else { return false }
+            try charge(text.count * (4 + regex.positionCount / 8))
+            return unsafe text.withUnsafeBytes(regex.matches)
+        }
+    }
+
+    private func compile(_ source: IRegexp.Source) throws(Untestable) -> IRegexp? {
+        if let known = regexes[source] { return known }
+        guard regexes.count < Self.maxComputedRegexes,
+            source.pattern.count <= DocumentFilter.maxTextLength
+        else { throw Untestable() }
+        var regex: IRegexp?
+        do throws(PatternError) { regex = try IRegexp(source) } catch {
+            if error.isOverLimit { throw Untestable() }
+        }
+        regexes[source] = .some(regex)
+        return regex
+    }
+
+    private func anyValue(
+        of operand: JSONExpression.Operand, at current: JSONNode,
+        satisfies test: (Value) throws(Untestable) -> Bool
+    ) throws(Untestable) -> Bool {
+        guard case .query(let query) = operand, !query.isSingular else {
+            return try test(value(of: operand, at: current))
+        }
+        for node in try select(query, at: current) where try test(.node(node)) { return true }
+        return false
+    }
+
+    private func value(of operand: JSONExpression.Operand, at current: JSONNode) throws(Untestable)
+        -> Value
+    {
+        switch operand {
+        case .literal(let scalar): return .scalar(scalar)
+        case .query(let query), .value(let query):
+            let nodes = try select(query, at: current)
+            return nodes.count == 1 ? .node(nodes[0]) : .nothing
+        case .count(let query): return Value(try select(query, at: current).count)
+        case .length(let argument):
+            let value = try value(of: argument, at: current)
+            if case .node(let node) = value, node.isContainer {
+                return try withChildren(of: node) { Value($0.count) }
+            }
+            guard case .text(let text) = try scalar(of: value) else { return .nothing }
+            return Value(text.count { !UTF8.isContinuation($0) })
+        }
+    }
+
+    private func scalar(of value: Value) throws(Untestable) -> JSONScalar? {
+        switch value {
+        case .scalar(let scalar):
+            if case .text(let text) = scalar { try charge(text.count) }
+            return scalar
+        case .node(let node) where !node.isContainer:
+            try charge(4 * node.size)
+            return node.scalar
+        case .node, .nothing: return nil
+        }
+    }
+
+    /// Returns the number that a value is, or that a field of a hash or stream entry spells.
+    private func number(_ value: Value, _ scalar: JSONScalar?) -> JSONNumber? {
+        if case .number(let number) = scalar { return number }
+        guard isFields, case .text(let text) = scalar, case .node(let node) = value,
+            node.stringDepth == 0
+        else { return nil }
+        return JSONNumber(validating: text)
+    }
+
+    /// Compares two values. Only two numbers or two strings are ordered (section 2.3.5.2.2).
+    private func compare(_ left: Value, _ comparison: JSONPath.Comparison, _ right: Value)
+        throws(Untestable) -> Bool
+    {
+        try charge()
+        let (first, second) = (try scalar(of: left), try scalar(of: right))
+        if let one = number(left, first), let other = number(right, second) {
+            return comparison.holds(one, other)
+        }
+        if case .text(let one) = first, case .text(let other) = second, one != other {
+            return comparison.holds(one.lexicographicallyPrecedes(other) ? -1 : 1, 0)
+        }
+        let isEqual =
+            switch (left, right) {
+            case (.nothing, .nothing): true
+            case (.node(let one), .node(let other)) where one.isContainer && other.isContainer:
+                try haveEqualChildren(one, other)
+            default: first != nil && first == second
+            }
+        return isEqual ? comparison.holds(0, 0) : comparison == .notEqual
+    }
+
+    private func haveEqualChildren(_ left: JSONNode, _ right: JSONNode) throws(Untestable) -> Bool {
+        guard left.isArray == right.isArray else { return false }
+        let (first, second) = (try entries(of: left), try entries(of: right))
+        defer { heldNodes -= first.count + second.count }
+        guard first.count == second.count else { return false }
+        for (one, other) in zip(first, second) {
+            guard one.key == other.key, try compare(.node(one.value), .equal, .node(other.value))
+            else { return false }
+        }
+        return true
+    }
+
+    /// Returns and holds an array's elements in order, or an object's members sorted by name.
+    private func entries(of node: JSONNode) throws(Untestable) -> [(key: [UInt8], value: JSONNode)]
+    {
+        var entries = try withChildren(of: node) { $0.map { (key: [UInt8](), value: $0) } }
+        if !node.isArray {
+            // Sorting takes several steps for each member.
+            try charge(16 * Self.workPerStep * entries.count)
+            var members: [[UInt8]: JSONNode] = [:]
+            node.forEachChild { if let name = $0 { members[name.text] = $1 } }
+            entries = members.sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        }
+        try hold(entries.count)
+        return entries
+    }
+}

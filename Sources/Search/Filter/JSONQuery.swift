@@ -1,0 +1,98 @@
+import GrepvineDocuments
+
+/// A JSONPath query of RFC 9535, such as `$.items[?@.price > 10].name`.
+package struct JSONQuery: Sendable {
+    struct Segment: Sendable {
+        let selectors: [Selector]
+        /// Whether the selectors also apply to all descendants of a node (`..`).
+        let isDescendant: Bool
+
+        var onlySelector: Selector? { selectors.count == 1 ? selectors[0] : nil }
+    }
+
+    enum Selector: Sendable {
+        case name([UInt8])
+        /// An array index. A negative one counts from the end.
+        case index(Int)
+        case wildcard
+        case slice(Slice)
+        case filter(JSONExpression)
+    }
+
+    struct Slice: Sendable {
+        let start: Int?
+        let end: Int?
+        let step: Int
+
+        /// Returns the selected indexes of an array of `count` elements (section 2.3.4.2.2).
+        func indexes(count: Int) -> StrideTo<Int> {
+            guard step != 0 else { return stride(from: 0, to: 0, by: 1) }
+            let (first, limit) = step > 0 ? (0, count) : (count - 1, -1)
+            func clamped(_ index: Int) -> Int {
+                min(max(index < 0 ? index + count : index, min(first, limit)), max(first, limit))
+            }
+            return stride(
+                from: start.map(clamped) ?? first, to: end.map(clamped) ?? limit, by: step)
+        }
+    }
+
+    private(set) var segments: [Segment]
+    /// Whether the query begins with `@`.
+    let isRelative: Bool
+    /// The offset in the parsed text, which identifies the query among those of that text.
+    let position: Int
+
+    /// Whether the query is `$`.
+    package var isRoot: Bool { segments.isEmpty }
+
+    /// Whether the query has only names and indexes, and so selects at most one node.
+    package var isSingular: Bool {
+        segments.allSatisfy { segment in
+            switch segment.onlySelector {
+            case .name, .index: !segment.isDescendant
+            default: false
+            }
+        }
+    }
+
+    /// The query without its last segment, and that segment's name, if it selects one member.
+    package var parentAndName: (JSONQuery, [UInt8])? {
+        var parent = self
+        guard let last = parent.segments.popLast(), !last.isDescendant,
+            case .name(let name) = last.onlySelector
+        else { return nil }
+        return (parent, name)
+    }
+
+    /// Returns the positions of the selected values in the order of the RFC; they may repeat and
+    /// nest. No selector steps into a string. Returns nil for invalid JSON or at the work limit.
+    package func ranges(in document: UnsafeRawBufferPointer) -> [Range<Int>]? {
+        guard let evaluator = unsafe JSONEvaluator(document, entering: .none) else { return nil }
+        var ranges: [Range<Int>] = []
+        let isFound = evaluator.forEachNode(of: self) { node in
+            if let range = unsafe node.range(in: document) { ranges.append(range) }
+        }
+        return isFound == nil ? nil : ranges
+    }
+
+    /// Returns the query as a predicate for `JSONPathMatcher`, or nil if that lacks a selector.
+    func onePassPath(_ condition: JSONPath.Condition? = nil) -> JSONPath? {
+        let steps = segments.compactMap { segment -> JSONPath.Step? in
+            switch (segment.onlySelector, segment.isDescendant) {
+            case (.name(let name), true): .descendant(name)
+            case (.name(let name), false): .name(name)
+            case (.index(let index), false) where index >= 0: .index(index)
+            case (.wildcard, false): .child
+            default: nil
+            }
+        }
+        return steps.count == segments.count ? JSONPath(steps: steps, condition: condition) : nil
+    }
+}
+
+extension JSONQuery {
+    package init(_ text: String) throws(PatternError) {
+        var parser = try JSONPathParser(text)
+        self = try parser.parseQuery()
+    }
+}

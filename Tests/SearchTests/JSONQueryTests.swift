@@ -1,0 +1,89 @@
+import GrepvineDistCore
+import Testing
+
+@testable import GrepvineSearch
+
+/// Returns a text as a JSON string.
+func jsonString(_ text: String) -> String {
+    let escapes: [Unicode.Scalar: String] = [
+        "\"": "\\\"", "\\": "\\\\", "\n": "\\n", "\r": "\\r", "\t": "\\t",
+    ]
+    return "\"" + text.unicodeScalars.map { escapes[$0] ?? String($0) }.joined() + "\""
+}
+
+struct JSONQueryTests {
+    private func test(_ condition: String, _ document: String, isFields: Bool = false) throws
+        -> Bool?
+    {
+        let filter = try JSONFilter(condition)
+        return Array(document.utf8).withUnsafeBytes { filter.test($0, isFields: isFields) }
+    }
+
+    @Test(
+        "a query selects the nodes of RFC 9535 in order, and enters no string",
+        arguments: [
+            ("$.n[-1, 0, 0, 9]", "8 5 5"), ("$.n[1:-1]", "6 7"), ("$.n[::-2]", "8 6"),
+            ("$.n[::0]", ""), ("$.n[-9:9:3]", "5 8"), ("$.o[0][*]", #"1 "é""#), ("$..k", "1 1.0 2"),
+            ("$.o[?@ == $.o[0]].k", "1 1.0"), ("$.o[?@.t == @.none].k", "2"), ("$.s[0]", ""),
+            ("$.o[?length(@.t) == 1].k", "1 1.0"), ("$.o[?count(@.*) < 2].k", "2"),
+            ("$.o[?value(@.*) > 0].k", "2"), ("$[?match(@, '.1')]", ""),
+            ("$[?search(@, $.s)]", #""[1]""#), ("$[?@[?@ > 7]][0]", "5"),
+        ] as [(String, String)])
+    func nodes(_ path: String, _ expected: String) throws {
+        let text = Array(
+            #"{"n":[5,6, 7 ,8],"o":[{"k":1,"t":"é"},{"t":"\u00e9","k":1.0},{"k":2}],"s":"[1]"}"#
+                .utf8)
+        let ranges = try text.withUnsafeBytes(JSONQuery(path).ranges)
+        let values = ranges?.map { String(decoding: text[$0], as: UTF8.self) }
+        #expect(values?.joined(separator: " ") == expected)
+    }
+
+    @Test("only a query that ends in one name has a parent")
+    func parent() throws {
+        let (parent, name) = try #require(try JSONQuery("$.a").parentAndName)
+        #expect(parent.isRoot && name == [97])
+        for path in ["$", "$..a", "$[0]", "$['a','b']"] {
+            #expect(try JSONQuery(path).parentAndName == nil)
+        }
+    }
+
+    @Test(
+        "a path steps into a string, except by a descendant segment",
+        arguments: [
+            #"[[4711],{"ok":true}]"#, "W1s0NzExXSx7Im9rIjp0cnVlfV0=",
+            "H4sIAAAAAAACA4uONjE3NIzVqVbKz1ayKikqTa2NBQAZB7WiFAAAAA==",
+        ])
+    func strings(_ content: String) throws {
+        let document = #"{"body":\#(jsonString(content))}"#
+        for condition in [
+            "$.body[0][0] == 4711", "$.body[1].ok == true", "$.body[*].ok", "$.body[?@.ok]",
+            "!$..ok", "!$.body..ok", "$.body == \(jsonString(content))",
+        ] {
+            #expect(try test(condition, document) == true, "\(condition)")
+        }
+        #expect(try test("$[?@.ok]", jsonString(content)) == true)
+    }
+
+    @Test("a field that spells a number compares as a number and as a string")
+    func fields() throws {
+        let document = #"{"a":"9","b":"10","zip":"01","j":"[\"1\"]"}"#
+        let condition = "$.a == 9.0 && $.a == '9' && $.a < $.b && $.zip != 1 && $.j[0] != 1"
+        #expect(try test(condition, document, isFields: true) == true)
+        #expect(try test("$.a == 9", document) == false)
+    }
+
+    @Test("neither a condition nor its negation holds for a document that cannot be tested")
+    func untested() throws {
+        let nested = String(repeating: "[", count: 200) + String(repeating: "]", count: 200)
+        let strings = (0..<4).reduce("[1]") { inner, _ in "[\(jsonString(inner))]" }
+        for (condition, document) in [
+            ("$.a == 'x'", "[INFO] started [1]"), ("$.a", "{'a': 1}"), ("$..*..*..*..*", nested),
+            ("$[0][0][0][0][0]", strings), ("match($, $)", #""a{2000}""#),
+            ("$[0][0]", #"["H4sIAAAAAAACA4uONjE3NIzVqVbKz1ayKikqTa2N"]"#),
+        ] {
+            #expect(try test(condition, document) == nil, "\(condition)")
+            #expect(try test("!(\(condition))", document) == nil, "\(condition)")
+        }
+        #expect(try test("match($, $)", #""(""#) == false)
+    }
+}
