@@ -96,7 +96,7 @@ let package = Package(
         library("DistCore", safe: true, with: clientInlining),
         library("JSON", ["GrepvineDistCore"], with: clientInlining),
         library(
-            "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CVectors"],
+            "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CMsgpack", "CVectors"],
             with: inlining),
         library("DataTypes", safe: true, ["GrepvineDistCore"], with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),

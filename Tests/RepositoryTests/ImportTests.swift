@@ -20,7 +20,7 @@ enum ImportGraph {
         "DataTypes": core,
         "Gossip": core,
         "JSON": core,
-        "Documents": json.union(["CVectors"]),
+        "Documents": json.union(["CMsgpack", "CVectors"]),
         "Compression": ["CCompression", "CZlib", "Synchronization"],
         "Search": json.union(["GrepvineDocuments", "GrepvineCompression", "CVectors", "CTeddy"]),
         "Storage": core.union(system).union(["GrepvineCompression"]),

@@ -11,7 +11,7 @@ enum PurityCheck {
     ]
     private static let modules: Set = [
         "Foundation", "FoundationEssentials", "Glibc", "Musl", "Darwin", "Dispatch",
-        "Synchronization", "CLinux", "CPOSIX", "COpenSSL", "CMsgpack", "CZlib",
+        "Synchronization", "CLinux", "CPOSIX", "COpenSSL", "CZlib",
     ]
     private static let words: [String: String] = [
         "async": "concurrency", "await": "concurrency", "Task": "concurrency",

@@ -1,0 +1,78 @@
+/// The probable format of a value and the position of its payload, judged by a few bytes.
+struct SerializedLayout {
+    enum Format { case messagePack, pickle, php, igbinary, marshal, json }
+
+    let format: Format
+    /// The size of the cache library's header, or 0.
+    let start: Int
+
+    init?(of bytes: UnsafeRawBufferPointer) {
+        guard bytes.count >= 3 else { return nil }
+        var start = unsafe Self.headerSize(of: bytes) ?? 0
+        if start > bytes.count - 2 { start = 0 }
+        let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[start...])
+        // One byte is too little to tell a header from text.
+        guard let format = unsafe Self.format(of: payload, allowsJSON: start > 1) else {
+            return nil
+        }
+        (self.format, self.start) = (format, start)
+    }
+
+    private static func headerSize(of bytes: UnsafeRawBufferPointer) -> Int? {
+        switch unsafe (Unicode.Scalar(bytes[0]), Unicode.Scalar(bytes[1])) {
+        case ("!", _), ("\0", "\u{4}"):  // cachelib; Rails 7.0
+            return 1
+        case ("\0", "\u{11}") where bytes.count > 15:  // Rails 7.1: type, expiry and version
+            let versionSize = unsafe bytes.loadUnaligned(fromByteOffset: 11, as: Int32.self)
+            return 15 + max(0, Int(versionSize.littleEndian))
+        case ("\u{9d}", _) where bytes.count > 13:  // Symfony: expiry and tags
+            guard unsafe bytes[5] == 0 && bytes[9] == UInt8(ascii: "_") else { return nil }
+            let tagsSize = unsafe bytes.loadUnaligned(fromByteOffset: 9, as: UInt32.self)
+            return 13 + Int(tagsSize.bigEndian & 0xff_ffff)
+        case ("{", "\""):  // dogpile.cache
+            return unsafe bytes.begins(#"{"ct": "#) ? bytes.offset(after: "|") : nil
+        case ("m", "s"), ("j", "s"):  // LangGraph
+            return unsafe bytes.begins("msgpack:") ? 8 : bytes.begins("json:") ? 5 : nil
+        case ("m", "d"), ("s", "h"):  // cashews: a signature
+            guard unsafe bytes.begins("md5:") || bytes.begins("sha1:") || bytes.begins("sha256:")
+            else { return nil }
+            return unsafe bytes.offset(after: "_")
+        default: return nil
+        }
+    }
+
+    private static func format(of bytes: UnsafeRawBufferPointer, allowsJSON: Bool) -> Format? {
+        let last = unsafe Unicode.Scalar(bytes[bytes.count - 1])
+        switch unsafe (Unicode.Scalar(bytes[0]), Unicode.Scalar(bytes[1])) {
+        case ("{", _), ("[", _): return allowsJSON ? .json : nil
+        case ("\u{80}", _): return last == "." ? .pickle : nil
+        case ("\u{81}"..."\u{9f}", _), ("\u{dc}"..."\u{df}", _), ("\u{cc}", "\u{80}"):
+            return .messagePack
+        case ("\u{4}", "\u{8}"): return .marshal
+        case ("\0", "\0"): return unsafe bytes.begins("\0\0\0\u{2}") ? .igbinary : nil
+        case (_, ":"): return last == ";" || last == "}" ? .php : nil
+        case _ where last == ";" || last == "}":
+            // A session starts with a name, a bar and a type.
+            guard let type = unsafe bytes.offset(after: "|"), type + 1 < bytes.count else {
+                return nil
+            }
+            return unsafe ":;".utf8.contains(bytes[type + 1]) ? .php : nil
+        case ("(", _), ("c", _), ("}", "q"), ("]", "q"):
+            // Protocols 0 and 1 have no magic bytes.
+            return last == "." ? .pickle : nil
+        default: return nil
+        }
+    }
+}
+
+extension UnsafeRawBufferPointer {
+    fileprivate func begins(_ prefix: StaticString) -> Bool {
+        unsafe starts(
+            with: UnsafeRawBufferPointer(start: prefix.utf8Start, count: prefix.utf8CodeUnitCount))
+    }
+
+    /// Returns the position after the first `delimiter`, if that is near enough to end a header.
+    fileprivate func offset(after delimiter: Unicode.Scalar) -> Int? {
+        unsafe prefix(80).firstIndex(of: UInt8(ascii: delimiter)).map { $0 + 1 }
+    }
+}

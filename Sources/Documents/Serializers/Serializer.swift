@@ -1,0 +1,69 @@
+/// A serialisation format whose values can be read as JSON documents, without executing anything.
+/// docs/reference/serializers.md defines the mapping.
+package enum Serializer: Hashable, Sendable {
+    case messagePack
+    case pickle
+    /// PHP's `serialize`, its session format, or igbinary.
+    case php
+    case marshal
+
+    /// Back references may expand a value to this many bytes, plus `maxExpansion` times its size.
+    private static let baseOutputLimit = 1 << 20
+    private static let maxExpansion = 64
+
+    /// Returns false if `transcode` is certain not to recognise `bytes`. Takes constant time.
+    package static func mayHaveWritten(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        unsafe SerializedLayout(of: bytes) != nil
+    }
+
+    /// Converts one complete value, which may follow a cache library's header, to at most `limit`
+    /// bytes of JSON. The caller removes compression and base64.
+    package static func transcode(_ bytes: UnsafeRawBufferPointer, limit: Int) -> Transcoding {
+        guard let layout = unsafe SerializedLayout(of: bytes) else { return .unrecognized }
+        let payload = unsafe [UInt8](bytes.assumingMemoryBound(to: UInt8.self))[layout.start...]
+        let limit = min(limit, baseOutputLimit + maxExpansion * payload.count)
+        switch layout.format {
+        case .messagePack: return MessagePackReader.transcode(payload, as: .messagePack, limit)
+        case .pickle: return PickleReader.transcode(payload, as: .pickle, limit)
+        case .php: return PHPReader.transcode(payload, as: .php, limit)
+        case .igbinary: return IgbinaryReader.transcode(payload, as: .php, limit)
+        case .marshal: return MarshalReader.transcode(payload, as: .marshal, limit)
+        case .json: return JSONPayloadReader.transcode(payload, as: nil, limit)
+        }
+    }
+}
+
+/// The result of converting a serialised value to JSON.
+package enum Transcoding: Hashable, Sendable {
+    /// The bytes are not exactly one value of a known format.
+    case unrecognized
+    /// The value exceeds a limit on depth, work or output.
+    case oversized
+    /// Compact JSON in valid UTF-8. The serializer is nil for JSON behind a library's header.
+    case document([UInt8], Serializer?)
+}
+
+enum TranscodingError: Error { case malformed, oversized }
+
+/// A parser of one format.
+protocol ValueGraphReader {
+    init(_ bytes: ArraySlice<UInt8>)
+    var graph: ValueGraph { get }
+    /// Adds the whole input to `graph`, and returns the root.
+    mutating func readDocument() throws(TranscodingError) -> ValueGraph.ID
+}
+
+extension ValueGraphReader {
+    fileprivate static func transcode(
+        _ bytes: ArraySlice<UInt8>, as serializer: Serializer?, _ limit: Int
+    ) -> Transcoding {
+        var reader = Self(bytes)
+        do {
+            let root = try reader.readDocument()
+            return .document(
+                try ValueGraphWriter.json(of: root, in: reader.graph, limit: limit), serializer)
+        } catch {
+            return error == .oversized ? .oversized : .unrecognized
+        }
+    }
+}
