@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineJSON
 import GrepvineSearch
 
 extension Entry {
@@ -18,6 +19,32 @@ extension Entry {
         guard value.count > limit else { return encodings }
         value = Array(value.prefix(limit))
         return encodings.union(.oversized)
+    }
+
+    /// Like `removeEncodings`, but a hash becomes a JSON object. A field that encodes a document is
+    /// written as that document, and any other as a string.
+    package mutating func decodeDocument(at time: WallTime) -> GrepEncodings {
+        guard contentType == .hash else { return removeEncodings(at: time) }
+        let hash = DecodedElements(value, of: .hash, at: time)
+        var encodings: GrepEncodings = []
+        let object = JSONWriter.line { json in
+            for element in hash.elements {
+                let (bytes, columns) = (Array(hash.text[element.range]), hash.columns(of: element))
+                let name = String(decoding: bytes[columns[0]], as: UTF8.self)
+                let field = bytes.dropFirst(columns[0].count + 1).withUnsafeBytes {
+                    DecodedValue($0)
+                }
+                encodings.formUnion(field.encodings)
+                let text = String(decoding: field.content ?? field.text, as: UTF8.self)
+                if field.document != nil, !field.encodings.isEmpty {
+                    json.member(name, literal: text)
+                } else {
+                    json.member(name, text)
+                }
+            }
+        }
+        value = Array(object.utf8)
+        return encodings
     }
 
     private mutating func decodeElements(at time: WallTime, limit: Int) -> GrepEncodings {

@@ -200,6 +200,7 @@ package struct GrepJSONLinesEncoder {
             json.member("documents_searched", summary.documentsSearched)
             json.member("bytes_searched", summary.bytesSearched)
             json.member("unreadable_values", summary.unreadableValues)
+            json.member("untested_values", summary.untestedValues)
             if grouping != nil { json.member("ungrouped", summary.ungrouped) }
             json.member("elapsed_ms", elapsed.wholeMilliseconds)
         }

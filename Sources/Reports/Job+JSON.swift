@@ -19,6 +19,7 @@ extension Job {
         json.member("skipped", counts.skipped)
         json.member("rejected", counts.rejected)
         json.member("unreadable_values", counts.unreadable)
+        json.member("untested_values", counts.untested)
         if case .grep(let work) = specification {
             json.member("expected", work.expectedCount)
         } else {

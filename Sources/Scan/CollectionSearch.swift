@@ -2,12 +2,18 @@ import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineSearch
 
-/// The search of one collection as one document (design decision 0063). Each element counts as one
-/// line of the document, and matches if any of its own lines does.
+/// The search of one collection (design decision 0063). Each element counts as one line, and
+/// matches if any of its own lines does. The filter tests a hash as a whole, and each element of
+/// another collection on its own (docs/design/documents.md).
 ///
 /// The search first selects the elements, and then collects them with their context. Both passes
 /// decode one chunk at a time.
 struct CollectionSearch {
+    /// An element, the part that holds it, and its other forms if it is encoded.
+    private typealias Entry = (
+        element: DecodedElements.Element, part: DecodedElements, value: DecodedValue?
+    )
+
     private(set) var reader: CollectionReader
     private let query: GrepQuery
     private let time: WallTime
@@ -16,6 +22,7 @@ struct CollectionSearch {
     /// The line numbers of the selected elements, ascending. Filled only for `lines` output.
     private var selected: [Int] = []
     private var selectedBytes = 0
+    /// Whether an element has passed the filter.
     private var hasElements = false
     private var lastDecoded: (part: Int, elements: DecodedElements)?
     /// The forms that the elements in `lastDecoded` may have.
@@ -41,31 +48,34 @@ struct CollectionSearch {
 
     /// Appends the hit, or returns false if there is none or a chunk is missing. The node has
     /// reported the partition of a missing chunk before the search started. If an element is
-    /// unreadable, there is a hit even without matching lines.
+    /// unreadable or untested, there is a hit even without matching lines.
     ///
+    /// - Parameter count: Receives each selected document, if the query counts by a JSON path.
     /// - Parameter candidates: The keys of the only chunks that may match, or nil to search all.
     mutating func run(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator, candidates: Set<Key>?,
         into hits: inout HitList,
-        didSelect: (DecodedElements.Element, DecodedElements) -> Void = { _, _ in }
+        count: ([UInt8]?) -> Void = { _ in }
     ) -> Bool {
-        let passes = meetsConditions(&matcher, &locator) && hashPasses(&matcher, &locator)
-        let limit = passes ? matcher.maxHits(after: position) : 0
+        let limit = matcher.maxHits(after: position)
         let resumeLine = position?.line ?? 0
         for index in reader.parts.indices where hit.matchingLines < limit {
             let part = reader.parts[index]
             if part.lines.upperBound - 1 <= resumeLine { continue }
             if let chunk = part.chunk, candidates?.contains(chunk) == false { continue }
             guard let decoded = decode(index, &matcher, &locator) else { return false }
-            select(from: decoded, of: part, upTo: limit, &matcher, didSelect)
+            select(from: decoded, of: part, upTo: limit, &matcher, count)
             if selectedBytes > Self.maxSelectedBytes { break }
         }
         if query.output == .keysWithoutMatch {
-            let passesFilter = passes && (hasElements || query.filter.jsonPath == nil)
+            let passesFilter = hasElements || !query.filter.examinesContent
             hit.matchingLines =
                 hit.matchingLines == 0 && passesFilter && !hit.encodings.isUnreadable ? 1 : 0
         }
-        guard hit.matchingLines > 0 || hit.encodings.isUnreadable,
+        if hit.matchingLines > 0, !passesAsWhole(&matcher, &locator, count) {
+            (hit.matchingLines, hit.matches, selected) = (0, 0, [])
+        }
+        guard hit.matchingLines > 0 || hit.encodings.isReported,
             selected.isEmpty || collectLines(&matcher, &locator), !matcher.isStopped
         else { return false }
         hits.append(reader.key, version: reader.version, hit, block: block)
@@ -85,42 +95,48 @@ struct CollectionSearch {
         return decoded
     }
 
+    private func entry(_ element: DecodedElements.Element, of decoded: DecodedElements) -> Entry {
+        (element, decoded, forms == .encoded ? decoded.decodedValue(of: element) : nil)
+    }
+
     /// Returns the text in which an element is searched, and whether it has a matching line.
     /// Returns nil if that text is the stored one.
-    private func text(
-        of element: DecodedElements.Element, in decoded: DecodedElements,
-        _ matcher: inout LineMatcher
-    ) -> (text: DecodedText, isMatch: Bool)? {
-        guard forms != .plain, !matcher.isStopped else { return nil }
-        if forms == .encoded, let value = decoded.decodedValue(of: element) {
-            return matcher.pollStop() ? nil : matcher.text(of: value)
-        }
-        return decoded.withBytes(of: element) { matcher.respell($0) }.map { ($0, true) }
+    private func text(of entry: Entry, _ matcher: inout LineMatcher) -> (
+        text: DecodedText, isMatch: Bool
+    )? {
+        guard forms != .plain else { return nil }
+        if let value = entry.value { return matcher.pollStop() ? nil : matcher.text(of: value) }
+        return entry.part.withBytes(of: entry.element) { matcher.respell($0) }.map { ($0, true) }
     }
 
     private mutating func select(
         from decoded: DecodedElements, of part: CollectionReader.Part, upTo limit: Int,
         _ matcher: inout LineMatcher,
-        _ didSelect: (DecodedElements.Element, DecodedElements) -> Void
+        _ count: ([UInt8]?) -> Void
     ) {
         let offsets = matcher.matchingLineOffsets(in: decoded.text)
         var next = 0
-        for element in decoded.elements where hit.matchingLines < limit {
+        for element in decoded.elements where hit.matchingLines < limit && !matcher.isStopped {
             let (first, end) = (next, decoded.end(of: element))
             while next < offsets.count, offsets[next] < end { next += 1 }
             let number = part.lines.lowerBound + element.line
             guard number > position?.line ?? 0, selectedBytes <= Self.maxSelectedBytes else {
                 continue
             }
-            let found = text(of: element, in: decoded, &matcher)
+            let entry = entry(element, of: decoded)
+            let found = text(of: entry, &matcher)
             let encodings = found?.text.encodings ?? []
             hit.encodings.formUnion(encodings.intersection(.unreadable))
-            guard passes(element, of: decoded, matcher.jsonFilter) else { continue }
+            let isSelected = selects(isMatch: found?.isMatch ?? (next > first), encodings)
+            guard isSelected || query.output == .keysWithoutMatch else { continue }
+            let passes = passes(entry, &matcher)
+            if passes == nil, !encodings.isUnreadable { hit.encodings.insert(.untested) }
+            guard passes == true else { continue }
             hasElements = true
-            guard selects(isMatch: found?.isMatch ?? (next > first), encodings) else { continue }
+            guard isSelected else { continue }
             hit.encodings.formUnion(encodings)
             hit.matchingLines += 1
-            didSelect(element, decoded)
+            if countsValues, reader.type != .hash { count(document(of: entry)) }
             if query.output == .lines {
                 selected.append(number)
                 selectedBytes +=
@@ -132,14 +148,14 @@ struct CollectionSearch {
         }
     }
 
-    /// Returns whether the entire collection passes the required and excluded patterns. If that
+    /// Returns whether an entire hash passes the required and excluded patterns. If that
     /// depends on an unreadable element, it does not pass, and the hit reports the failure.
     private mutating func meetsConditions(
         _ matcher: inout LineMatcher, _ locator: inout RecordLocator
     ) -> Bool {
         var missing = Array(query.filter.required.indices)
         let excluded = missing.count..<missing.count + query.filter.excluded.count
-        if missing.isEmpty, excluded.isEmpty { return true }
+        if missing.isEmpty, query.admitsUnreadable { return true }
         var failures: GrepEncodings = []
         func admits(_ matches: (inout LineMatcher) -> Bool) -> Bool {
             for index in missing where matcher.withCondition(index, matches) {
@@ -150,7 +166,7 @@ struct CollectionSearch {
         }
         for index in reader.parts.indices {
             guard let text = reader.text(index, &locator) else { return false }
-            if missing.isEmpty, excluded.isEmpty { continue }
+            if missing.isEmpty, query.admitsUnreadable { continue }
             let decoded = DecodedElements(text, of: reader.type, at: time)
             let isAdmitted = decoded.text.withUnsafeBytes { lines in
                 admits { $0.matchesAnySpelling(of: lines) }
@@ -163,45 +179,72 @@ struct CollectionSearch {
                 guard admits({ $0.text(of: value).isMatch }) else { return false }
             }
         }
-        if missing.isEmpty, failures.isEmpty || excluded.isEmpty { return true }
+        if missing.isEmpty, failures.isEmpty || query.admitsUnreadable { return true }
         hit.encodings.formUnion(failures)
         return false
     }
 
-    /// Returns false for a hash whose document fails the JSON path.
-    private mutating func hashPasses(_ matcher: inout LineMatcher, _ locator: inout RecordLocator)
-        -> Bool
-    {
-        guard reader.type == .hash, query.filter.jsonPath != nil else { return true }
-        var object = FieldObject()
-        for index in reader.parts.indices {
-            guard let decoded = decode(index, &matcher, &locator) else { return false }
-            object.add(decoded.elements, of: decoded)
-            guard object.json.count <= DecodedValue.maxBytes else {
-                hit.encodings.insert(.oversized)
-                return false
-            }
+    private var countsValues: Bool { if case .jsonPath = query.grouping { true } else { false } }
+
+    /// Returns whether a collection with a hit passes the tests that need all of its elements.
+    private mutating func passesAsWhole(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator, _ count: ([UInt8]?) -> Void
+    ) -> Bool {
+        let passes: Bool?
+        if reader.type == .hash {
+            guard meetsConditions(&matcher, &locator) else { return false }
+            guard query.filter.jsonPath != nil || countsValues else { return true }
+            let document = documentOfHash(&matcher, &locator)
+            passes = matcher.testPath(on: document, isFields: true)
+            if passes == true, countsValues { count(document) }
+        } else {
+            passes = !query.options.selectsWholeKeys || allPass(&matcher, &locator) ? true : nil
         }
-        return object.json.withUnsafeBytes { matcher.jsonFilter.matches($0.bytes) }
+        if passes == nil { hit.encodings.insert(.untested) }
+        return passes == true
     }
 
-    /// Returns false for an element whose own document fails the JSON path.
-    private func passes(
-        _ element: DecodedElements.Element, of decoded: DecodedElements, _ filter: JSONFilter
-    ) -> Bool {
-        guard reader.type != .hash, query.filter.jsonPath != nil else { return true }
-        if reader.type == .stream {
-            return FieldObject([element], of: decoded).json.withUnsafeBytes {
-                filter.matches($0.bytes)
+    private mutating func allPass(_ matcher: inout LineMatcher, _ locator: inout RecordLocator)
+        -> Bool
+    {
+        for index in reader.parts.indices {
+            guard let decoded = decode(index, &matcher, &locator) else { return false }
+            for element in decoded.elements {
+                guard passes(entry(element, of: decoded), &matcher) == true else { return false }
             }
         }
-        if forms == .encoded, let value = decoded.decodedValue(of: element) {
-            return filter.matches(value)
+        return true
+    }
+
+    /// Returns nil if the hash is too large, or could not be read to its end.
+    private mutating func documentOfHash(
+        _ matcher: inout LineMatcher, _ locator: inout RecordLocator
+    ) -> [UInt8]? {
+        var object = FieldObject()
+        for index in reader.parts.indices {
+            guard let decoded = decode(index, &matcher, &locator) else { return nil }
+            object.add(decoded.elements, of: decoded)
+            guard object.json.count <= DecodedValue.maxBytes else { return nil }
         }
-        let member = decoded.columns(of: element)[0]
-        return decoded.withBytes(of: element) {
-            filter.matches(UnsafeRawBufferPointer(rebasing: $0[member]).bytes)
-        }
+        return object.json
+    }
+
+    /// Returns the document of an element that is not a hash's, before its syntax is checked.
+    private func document(of entry: Entry) -> [UInt8]? {
+        let (element, part, value) = entry
+        if reader.type == .stream { return FieldObject([element], of: part).json }
+        if let value { return value.content }
+        return Array(part.text[element.range].prefix(part.columns(of: element)[0].count))
+    }
+
+    /// Returns whether an element passes the filter on its own; nil if it cannot be tested.
+    private func passes(_ entry: Entry, _ matcher: inout LineMatcher) -> Bool? {
+        guard reader.type != .hash, query.filter.examinesContent else { return true }
+        let isMet =
+            entry.value.map { !matcher.pollStop() && matcher.meetsConditions(decoded: $0) }
+            ?? entry.part.withBytes(of: entry.element) { matcher.meetsConditions($0) }
+        guard isMet, query.filter.jsonPath != nil else { return isMet }
+        return matcher.testPath(on: document(of: entry), isFields: reader.type == .stream)
     }
 
     private func selects(isMatch: Bool, _ encodings: GrepEncodings) -> Bool {
@@ -222,11 +265,13 @@ struct CollectionSearch {
             for element in decoded.elements {
                 let number = part.lines.lowerBound + element.line
                 guard window.overlaps(number..<number + 1) else { continue }
-                guard passes(element, of: decoded, matcher.jsonFilter) else { continue }
                 var isMatch = window.isSelected(number)
                 guard isMatch || block.count <= Self.maxSelectedBytes else { continue }
-                let text = text(of: element, in: decoded, &matcher)?.text.bytes
-                let lines = text ?? decoded.lines(of: element)
+                guard !matcher.isStopped else { return false }
+                let entry = entry(element, of: decoded)
+                guard isMatch || passes(entry, &matcher) == true else { continue }
+                let text = text(of: entry, &matcher)?.text
+                let lines = text?.bytes ?? decoded.lines(of: element)
                 // As in a string, trailing context that matches is marked but not counted.
                 if isAtLimit, number > lastSelected {
                     let isEmpty = matcher.matchingLineOffsets(in: lines).isEmpty
@@ -236,7 +281,8 @@ struct CollectionSearch {
                     isMatch == query.options.inverted
                     ? PackedMatches() : matcher.matchRanges(in: lines)
                 if window.isSelected(number) { hit.matches += matches.count }
-                let shown = (text ?? Array(decoded.text[element.range])).escapingLineFeeds(&matches)
+                let original = text?.restored(&matches) ?? Array(decoded.text[element.range])
+                let shown = original.escapingLineFeeds(&matches)
                 shown.withUnsafeBytes {
                     HitLineCodec.append(
                         number: number, offset: part.offset + element.offset, text: $0,

@@ -30,25 +30,30 @@ extension RecordView {
     }
 
     /// Returns the decoded text of an encoded string, or all forms of a collection's elements.
-    func textToIndex() -> SegmentIndexBuilder.Decoded {
+    /// `hasDocument` says whether the record is one document, and the index sees its text.
+    func textToIndex() -> (text: [UInt8], isComplete: Bool, hasDocument: Bool) {
         guard holdsElements else {
             let decoded = DecodedValue(value)
-            return (decoded.textToIndex, decoded.failures.isEmpty)
+            var text = decoded.textToIndex
+            let hasDocument = decoded.appendEmbeddedDocuments(to: &text)
+            return (text, decoded.failures.isEmpty, hasDocument)
         }
         var (text, work) = ([UInt8](), 0)
         let isEncoded = valueForms == .encoded
+        let isPlainHash = contentType == .hash && !isEncoded
         for elements in DecodedElements.readings(of: Array(value), contentType) {
             text += elements.text
+            if isPlainHash { text += FieldObject(elements.elements, of: elements).json }
             for element in elements.elements where isEncoded {
                 guard let decoded = elements.decodedValue(of: element) else { continue }
                 // Such a record is a candidate for every search, and needs no trigrams.
                 guard decoded.failures.isEmpty, work < DecodedValue.maxBytes else {
-                    return ([], false)
+                    return ([], false, false)
                 }
                 text += decoded.textToIndex
                 work += decoded.size
             }
         }
-        return (text, true)
+        return (text, true, isPlainHash)
     }
 }

@@ -218,17 +218,23 @@ struct DocumentScanner {
         }
         if forms == .encoded { return nil }
         if isSampling { learn(from: value) }
+        var untested: MatchedDocument {
+            MatchedDocument(record: record, lineCount: 1, forms: .plain)
+        }
         guard requiresMatchingLine else {
-            return matcher.hasMatch(in: value.bytes)
-                ? MatchedDocument(record: record, lineCount: 1) : nil
+            guard let isHit = matcher.selects(value) else { return untested }
+            return isHit ? MatchedDocument(record: record, lineCount: 1) : nil
         }
         let lineCount =
             if let slices { countLines(in: slices, of: value) } else {
                 matcher.count(in: value, upTo: maxLines)
             }
         consecutiveMatches = lineCount > 0 ? consecutiveMatches + 1 : 0
-        guard lineCount > 0, !hasFilter || matcher.passesFilter(value.bytes)
-        else { return nil }
+        guard lineCount > 0 else { return nil }
+        if hasFilter {
+            guard let passes = matcher.passesFilter(value) else { return untested }
+            guard passes else { return nil }
+        }
         guard countsInPlace else { return MatchedDocument(record: record, lineCount: lineCount) }
         counter.add(record, value: value, count: lineCount)
         return nil
@@ -269,7 +275,9 @@ struct DocumentScanner {
     ) -> Bool {
         if let slices {
             if forms == .encoded, countLines(in: slices, of: value) > 0 { return true }
-            return slices.contains { matcher.respell(.init(rebasing: value[$0])) != nil }
+            return slices.contains {
+                matcher.respell(.init(rebasing: value[$0]), isSlice: true) != nil
+            }
         }
         guard forms == .encoded else {
             return prefilter?.rulesOut(value, forms: forms) != true && matcher.respell(value) != nil
@@ -365,7 +373,7 @@ struct DocumentScanner {
             reader, task.query, at: task.time, after: task.position(for: record))
         let isHit = search.run(
             &matcher, &locator, candidates: wasScanned ? collections.chunks : nil, into: &hits
-        ) { counter.add($0, of: $1, reader.type) }
+        ) { counter.add(document: $0, isFields: reader.type == .hash || reader.type == .stream) }
         // Elements without a hit must not be sent with the next document.
         if !isHit, task.query.consistency == .quorum { counter.table.removeAll() }
         if !wasScanned || countsChunksWhenSearched {

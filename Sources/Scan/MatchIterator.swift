@@ -49,12 +49,9 @@ struct MatchIterator {
         let task = scanner.task
         // Without a matching line, a chunked collection's root must be a candidate, although only
         // its chunks have the strings of a JSON path.
-        var query = task.query
-        // The index does not hold the quotation marks around a field.
-        if task.hasCollections { query.filter.jsonPath = nil }
         plan =
             task.query.requiresMatchingLine || !task.hasCollections
-            ? try TrigramPlan(query) : nil
+            ? try TrigramPlan(task.query) : nil
         scansInLogOrder = task.query.scope != nil && task.maxBytes != nil
         order = scanner.order
         for (number, segment) in task.snapshot.enumerated().reversed() {

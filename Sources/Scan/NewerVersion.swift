@@ -22,5 +22,5 @@ package struct NewerVersion: Hashable, Sendable {
 
 extension HitList.Entry {
     /// Whether this result of a confirmation only withdraws the hits of older versions.
-    package var isRetraction: Bool { totals.matchingLines == 0 && !totals.encodings.isUnreadable }
+    package var isRetraction: Bool { totals.matchingLines == 0 && !totals.encodings.isReported }
 }

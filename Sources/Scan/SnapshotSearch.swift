@@ -16,7 +16,7 @@ package struct SnapshotSearch {
     private var nextDocument = 0
     private var matchingLines = 0
     private var documents = 0
-    /// The number of `documents` that are only reported as unreadable, and fill no page.
+    /// The number of `documents` that are only unreadable or untested, and fill no page.
     private var unreadable = 0
     /// The document whose hit exceeded the allowance and is built again, and the size of that hit.
     private var postponed: MatchedDocument?

@@ -25,6 +25,9 @@ package struct TrigramIndexTask: Sendable {
         defer { withExtendedLifetime(decompressor) {} }
         let corruption = IndexBuildResult(order: order, index: nil, corruptSegment: segment.serial)
         var (offset, originalBytes, plainBytes) = (0, 0, 0)
+        let unit = TrigramIndexView.minRecordBytes
+        // The records whose document is part of their indexed text.
+        var documents = BlockSet(blockCount: segment.tail / unit + 1)
         var nextCheck = Self.checkInterval
         while offset < segment.tail {
             if originalBytes >= nextCheck {
@@ -36,8 +39,12 @@ package struct TrigramIndexTask: Sendable {
             if !record.isTombstone, !segment.isDead(at: offset) {
                 guard let original = decompressor.original(of: record, segment.dictionaries)
                 else { return corruption }
+                let forms = original.valueForms
+                if !record.holdsElements, forms != .encoded, JSONFilter.resemblesJSON(original.value) {
+                    documents.insert(offset / unit)
+                }
                 builder.add(
-                    Self.input(record, at: offset, forms: original.valueForms),
+                    Self.input(record, at: offset, forms: forms),
                     isPartial: record.contentType == .chunk || record.contentType.isChunked,
                     isCompressed: record.isCompressed)
             }
@@ -60,9 +67,13 @@ package struct TrigramIndexTask: Sendable {
                     plain: plainBytes, compressed: originalBytes - plainBytes,
                     decoded: max(0, $0 - originalBytes))
             }, originalBytes: originalBytes,
-            decode: { read(at: $0)?.textToIndex() ?? ([], true) },
+            decode: { offset in
+                guard let decoded = read(at: offset)?.textToIndex() else { return ([], true) }
+                if decoded.hasDocument { documents.insert(offset / unit) }
+                return (decoded.text, decoded.isComplete)
+            },
             decompress: { offset in read(at: offset).map { Array($0.value) } ?? [] },
-            shouldStop: shouldStop)
+            shouldStop: shouldStop, isOpaque: { !documents.contains($0 / unit) })
         // The file may have been damaged during the build.
         if isCorrupt || segment.isCold && !Self.isIntact(segment) { return corruption }
         guard let parts else { return failureReport }

@@ -11,7 +11,7 @@ extension LineMatcher {
         onProgress progress: (Int) -> Void = { _ in },
         onBatch emit: (_ batch: DocumentHit, _ isLast: Bool) -> Bool
     ) {
-        guard passesFilter(document) else { return }
+        guard unsafe document.withUnsafeBytes({ unsafe passesFilter($0) }) == true else { return }
         var pending = PendingHits(collector: LineCollector(query), key: key, version: version)
         let shouldFinish = unsafe document.withUnsafeBytes { bytes in
             var lookahead = NULLookahead()

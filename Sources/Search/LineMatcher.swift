@@ -11,22 +11,24 @@ package import GrepvineDistCore
 /// `$^`, which matches an empty line as it does in grep.
 package struct LineMatcher: Sendable {
     let query: GrepQuery
-    package private(set) var jsonFilter = JSONFilter()
+    private(set) var jsonFilter = JSONFilter()
     /// The matchers of `GrepFilter.patterns`.
     var conditions: [LineMatcher]
-    private let hasFilter: Bool
+    let hasFilter: Bool
     var finder: LineFinder
     /// The pagination position, if earlier pages returned part of the current document.
     private var position: (line: Int, matchingLines: Int)?
     /// The lines found in the current document, as a block of `HitLineCodec`.
     private var block: [UInt8] = []
+    /// The lines to restore in the hit of the current document.
+    var originals: [OriginalLine]?
     /// The search of a document ends once its encoded lines exceed this size. The caller must
     /// truncate or discard such a hit.
     private let maxHitBytes: Int
 
     package init(_ query: GrepQuery, maxHitBytes: Int = .max) throws(PatternError) {
         (self.query, self.maxHitBytes) = (query, maxHitBytes)
-        if let path = query.filter.jsonPath { jsonFilter = try JSONFilter(path) }
+        if let path = query.filter.jsonPath { jsonFilter = try JSONFilter(path, isRaw: query.target == .rawValues) }
         finder = try LineFinder(query)
         conditions = try Self.compileConditions(of: query)
         hasFilter = query.filter.examinesContent
@@ -64,22 +66,52 @@ package struct LineMatcher: Sendable {
 
     /// Returns whether `search` would return a hit.
     package mutating func hasMatch(in document: RawSpan) -> Bool {
-        unsafe document.withUnsafeBytes { bytes in
-            hasFilter ? unsafe hasFilteredMatch(bytes) : unsafe hasMatch(bytes)
-        }
+        unsafe document.withUnsafeBytes { bytes in unsafe selects(bytes) == true }
+    }
+
+    /// Like `hasMatch`, but returns nil if that depends on a JSON path that cannot test the text.
+    package mutating func selects(_ text: UnsafeRawBufferPointer) -> Bool? {
+        hasFilter ? unsafe hasFilteredMatch(text) : unsafe hasMatch(text)
     }
 
     /// Parsing costs more than any scan, so it comes last.
     @inline(never)
-    private mutating func hasFilteredMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
-        unsafe jsonFilter.mayMatch(bytes) && hasMatch(bytes) && meetsConditions(bytes)
-            && jsonFilter.evaluate(bytes) == true
+    private mutating func hasFilteredMatch(_ bytes: UnsafeRawBufferPointer) -> Bool? {
+        unsafe !pathRulesOut(bytes) && hasMatch(bytes) && meetsConditions(bytes)
+            ? evaluatePath(bytes) : false
     }
 
-    /// Returns whether a document passes the query's JSON filter and further patterns.
-    package mutating func passesFilter(_ document: RawSpan) -> Bool {
-        let isMet = unsafe document.withUnsafeBytes { bytes in unsafe meetsConditions(bytes) }
-        return isMet && jsonFilter.matches(document)
+    /// Returns whether a text passes the query's further patterns and JSON path, or nil if the path
+    /// cannot test it.
+    package mutating func passesFilter(_ text: UnsafeRawBufferPointer) -> Bool? {
+        unsafe meetsConditions(text) && !pathRulesOut(text) ? evaluatePath(text) : false
+    }
+
+    /// Returns whether the JSON path, if any, holds for a document; nil if it cannot be tested.
+    package mutating func testPath(on document: [UInt8]?, isFields: Bool = false) -> Bool? {
+        if jsonFilter.isEmpty { return true }
+        return unsafe document?.withUnsafeBytes {
+            unsafe jsonFilter.test($0, isFields: isFields) ?? verdict(onUnread: $0)
+        }
+    }
+
+    @inline(__always)
+    private mutating func pathRulesOut(_ text: UnsafeRawBufferPointer) -> Bool {
+        unsafe !jsonFilter.mayMatch(text, mayBeEncoded: false) && JSONFilter.resemblesJSON(text)
+    }
+
+    @inline(__always)
+    private mutating func evaluatePath(_ text: UnsafeRawBufferPointer) -> Bool? {
+        unsafe jsonFilter.evaluate(text) ?? verdict(onUnread: text)
+    }
+
+    /// Returns nil for a text that the path has failed to read, but false if the index or the
+    /// prefilter could have ruled it out, so that the count does not depend on them.
+    @inline(never)
+    private func verdict(onUnread text: UnsafeRawBufferPointer) -> Bool? {
+        guard unsafe JSONFilter.resemblesJSON(text) else { return nil }
+        let clauses = jsonFilter.requiredStrings
+        return clauses.allSatisfy { $0.contains { unsafe text.contains($0) } } ? nil : false
     }
 
     /// Appends the hit of one document in the query's output mode to `hits`, without allocating.
@@ -100,6 +132,7 @@ package struct LineMatcher: Sendable {
         let totals = unsafe document.withUnsafeBytes { bytes in unsafe search(bytes) }
         guard var totals, !isStopped else { return false }
         totals.encodings = encodings
+        if originals?.isEmpty == false { originals?.restore(in: &block) }
         let isValid = unsafe block.withUnsafeBytes {
             unsafe hits.append(key: key, version: version, totals, lines: $0)
         }
@@ -152,7 +185,7 @@ package struct LineMatcher: Sendable {
         }
     }
 
-    private mutating func hasMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    mutating func hasMatch(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let isHit = unsafe hasHit(bytes) != (query.output == .keysWithoutMatch)
         if query.binary == .text || (query.binary == .skip && !isHit) { return isHit }
         guard unsafe BinaryDetectionCutoff.firstNUL(in: bytes) != nil else { return isHit }

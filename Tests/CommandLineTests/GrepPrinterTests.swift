@@ -111,6 +111,7 @@ struct GrepPrinterTests {
             for name in [
                 "version", "complete", "cursor", "deadline_passed", "limit_reached",
                 "missing_partitions", "reasons", "elapsed_total", "stats", "unreadable_values",
+                "untested_values",
             ] {
                 if name == "stats", let stats = data["stats"] as? [String: Any] {
                     data["matches"] = stats["matches"]

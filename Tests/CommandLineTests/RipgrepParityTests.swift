@@ -171,6 +171,7 @@ struct RipgrepParityTests {
         for name in [
             "version", "complete", "cursor", "deadline_passed", "limit_reached",
             "missing_partitions", "reasons", "elapsed_total", "unreadable_values",
+            "untested_values",
         ] { data[name] = nil }
         let kept = ["matches", "matched_lines", "searches_with_match"]
         data["stats"] = kept.map { "\(stats[$0] as? Int ?? 0)" }

@@ -93,7 +93,7 @@ final class ChangeMatchFixture {
         var hits: [DocumentHit] = []
         while true {
             let report = search.report(shouldStop: { false }, shouldYield: { false })
-            hits += report.hits
+            hits += report.hits.filter { $0.matchingLines > 0 || $0.encodings.isUnreadable }
             if report.state.isFinal { return hits }
         }
     }

@@ -98,7 +98,7 @@ struct CollectionSearchTests {
             #expect(try hits == Self.hits(query, fixture, withIndex: false))
             return hits.map { "\($0.key) \($0.matchingLines)" }
         }
-        #expect(try Self.lines(GrepQuery("Zoë"), fixture).count { $0.contains("Zoë") } == 2)
+        #expect(try Self.lines(GrepQuery("Zoë"), fixture).count { $0.contains(json) } == 2)
         if Self.typesWithoutFields.contains(type) {
             #expect(try counts("") { $0.filter.jsonPath = #"$.name == "Zoë""# } == ["c 2", "x 0"])
         }
@@ -108,8 +108,9 @@ struct CollectionSearchTests {
         #expect(try counts("c") { $0.target = .keys } == ["c 1"])
     }
 
-    @Test("required and excluded patterns select entire collections", arguments: types, [2, 40])
-    func conditions(_ type: String, count: Int) throws {
+    @Test("required and excluded patterns select entire hashes", arguments: [2, 40])
+    func conditions(count: Int) throws {
+        let type = "hash"
         let xz = String(decoding: ValueEncoding.base64.encode(ValueEncoding.xz), as: UTF8.self)
         let rest = Self.filler(count) + [#"{"name":"alice"}"#]
         var commands = Self.store(["admin"] + rest, as: type)
@@ -208,6 +209,23 @@ struct CollectionSearchTests {
             query.filter.jsonPath = path
             #expect(try Self.hits(query, fixture).map(\.key) == keys)
             #expect(try Self.hits(query, fixture, withIndex: false).map(\.key) == keys)
+        }
+    }
+
+    @Test("conditions select elements, and a job only collections of which they select all", arguments: ["list", "set", "zset", "stream"], [1, 60])
+    func wholeKeys(_ type: String, count: Int) throws {
+        let errors = (0..<count).map { #"{"text":"ERROR \#($0)"}"# }
+        let fixture = Self.fixture(
+            Self.store(errors, as: type, key: "all")
+                + Self.store(errors + [#"{"probe":"ERROR healthcheck"}"#], as: type, key: "some"))
+        var queries = [GrepQuery("ERROR"), GrepQuery("ERROR"), GrepQuery("ERROR")]
+        (queries[0].filter.excluded, queries[1].filter.required) = (["healthcheck"], ["text"])
+        queries[2].filter.jsonPath = type == "stream" ? "!$.f.probe" : "!$.probe"
+        for var query in queries {
+            #expect(try Self.lines(query, fixture).count == 2 * count)
+            query.pattern = "ERROR 0"
+            let hits = try Self.hits(GrepJob(query, .delete).searchQuery, fixture)
+            #expect(hits.map(\.matchingLines) == [1, 0] && hits.last?.encodings == .untested)
         }
     }
 

@@ -84,7 +84,7 @@ struct DecodingTests {
     }
 
     @Test(
-        "a line matches in its unescaped spelling, which the hit shows",
+        "a line matches in its unescaped spelling, which the hit shows for -o",
         arguments: [
             [#"{"name":"Zo\u00eb"}"#, "Zoë", #"{"name":"Zoë"}"#],
             [#"{"name":"Zo\u00eb"}"#, "u00eb", #"{"name":"Zo\u00eb"}"#],
@@ -99,7 +99,7 @@ struct DecodingTests {
         ])
     func escapes(_ row: [String]) throws {
         let value = Array(row[0].utf8)
-        let lines = try Self.hit(row[1], in: value)?.lines ?? []
+        let lines = try Self.hit(row[1], in: value) { $0.options.decodesMatches = true }?.lines ?? []
         #expect(lines.map { String(decoding: $0.bytes, as: UTF8.self) } == Array(row[2...]))
         let inverse = try Self.hit(row[1], in: value) { $0.options.inverted = true }
         #expect((inverse == nil) != lines.isEmpty)

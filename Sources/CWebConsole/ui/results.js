@@ -72,6 +72,10 @@ const unreadableNotice = ({ unreadable_values: values }, query) =>
     h("a", { href: addressOf({ ...query, target: "unreadable", follow: false }) }, "List the keys"),
   ]);
 
+const untestedNotice = ({ untested_values: values }) =>
+  values > 0 && notice("warning", "Not tested.",
+    `The JSON path could not read ${count(values, "value")} as a document.`);
+
 function summaryLine(summary, query, isLaterPage) {
   const found = query.target === "unreadable" ? count(summary.documents, "unreadable value")
     : `${count(summary.lines, "line")} in ${count(summary.documents, "document")}`;
@@ -119,6 +123,7 @@ export async function search(query, cursor, signal) {
     content: [
       !summary.complete && incompleteNotice(summary),
       unreadableNotice(summary, query),
+      untestedNotice(summary),
       isEmpty && emptyState("No matches", place, condition, scopeHint(), inNames),
       cards,
     ],

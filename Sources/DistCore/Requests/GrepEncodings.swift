@@ -27,11 +27,30 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
     public static var damaged: Self { Self(rawValue: 1 << 8) }
     /// A value that expands beyond 16 MiB, or has more than three layers.
     public static var oversized: Self { Self(rawValue: 1 << 9) }
+    /// MessagePack, which is shown as JSON.
+    public static var messagePack: Self { Self(rawValue: 1 << 10) }
+    /// Python's pickle, which is shown as JSON.
+    public static var pickle: Self { Self(rawValue: 1 << 11) }
+    /// The format of PHP's `serialize`, which is shown as JSON.
+    public static var php: Self { Self(rawValue: 1 << 12) }
+    /// Ruby's Marshal, which is shown as JSON.
+    public static var marshal: Self { Self(rawValue: 1 << 13) }
+    /// A cache library's header before uncompressed JSON.
+    public static var header: Self { Self(rawValue: 1 << 14) }
+    /// A value, or an element of it, that `GrepSummary.untestedValues` counts.
+    public static var untested: Self { Self(rawValue: 1 << 15) }
     /// The members that say why a part of a value was not searched.
-    public static var unreadable: Self { [.xz, .bzip2, .damaged, .oversized] }
+    public static var unreadable: Self {
+        Self(rawValue: xz.rawValue | bzip2.rawValue | damaged.rawValue | oversized.rawValue)
+    }
 
     /// Whether a part of the value was recognised but not searched.
-    public var isUnreadable: Bool { rawValue >= Self.xz.rawValue }
+    public var isUnreadable: Bool { rawValue & Self.unreadable.rawValue != 0 }
+
+    /// Whether the summary counts the value, which therefore has a hit even without matching lines.
+    package var isReported: Bool {
+        rawValue & (Self.unreadable.rawValue | Self.untested.rawValue) != 0
+    }
 
     /// The stable names of the members, such as `base64`, `zlib` and `json-escapes`.
     public var names: [String] {
@@ -43,6 +62,6 @@ public struct GrepEncodings: OptionSet, Hashable, Sendable, CustomStringConverti
 
     private static let allNames = [
         "base64", "zlib", "gzip", "zstd", "lz4", "json-escapes", "xz", "bzip2", "damaged",
-        "oversized",
+        "oversized", "msgpack", "pickle", "php", "marshal", "header", "untested",
     ]
 }

@@ -13,6 +13,12 @@ public struct GrepQuery: Hashable, Sendable {
         public var inverted = false
         /// Treats a carriage return before a line feed as part of the line terminator (`--crlf`).
         public var endsLinesWithCRLF = false
+        /// Returns each line in the decoded spelling that has its matches, so that the ranges hold
+        /// decoded text (`-o`). A line of JSON may then be invalid.
+        public var decodesMatches = false
+        /// Selects a collection only if all of its elements pass the filter, because the caller
+        /// will delete or expire them all.
+        package var selectsWholeKeys = false
         /// Searches each partition on all reachable owners and merges their hits, so that a key is
         /// found even if one owner has not received it yet.
         package var searchesAllOwners = false
@@ -255,7 +261,8 @@ public struct GrepFilter: Hashable, Sendable {
     /// Selects documents that were last written more than this long ago. It overrides `before`.
     public var olderThan: Duration?
     /// Patterns that must each match a line of the document (`--and`). They follow the query's
-    /// options, except `inverted`. A collection is one document: any element may have the line.
+    /// options, except `inverted`. A hash is one document, and so is each element of
+    /// another collection.
     public var required: [String] = []
     /// Patterns that must match no line of the document (`--not`). See `required`.
     public var excluded: [String] = []
@@ -349,6 +356,10 @@ public struct GrepSummary: Hashable, Sendable {
     /// The number of keys in this page's range whose values were recognised as compressed but could
     /// not be searched in full. `GrepQuery.Target.unreadableValues` lists them.
     public var unreadableValues = 0
+    /// The number of keys in this page's range with a value or an element that the patterns select,
+    /// but that `GrepFilter.jsonPath` could not test, such as plain text. These values match neither
+    /// a condition nor its negation, and do not make the result incomplete.
+    public var untestedValues = 0
     /// The result of a query with a `grouping`: the largest count first, or the earliest interval.
     /// Equal counts are in the order of their values. Only `total` can have a count of 0.
     public var counts: [GrepCount] = []

@@ -69,7 +69,7 @@ extension HTTPRoute {
             "created": time, "updated": time, "applied": .integer, "skipped": .integer,
             "rejected": .integer, "expected": .integer.orNull, "parts": parts,
             "workers": .array(of: worker), "errors": .array(of: error),
-            "unreadable_values": .integer,
+            "unreadable_values": .integer, "untested_values": .integer,
         ])
     }
 }

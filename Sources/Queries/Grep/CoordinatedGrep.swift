@@ -213,11 +213,11 @@ package struct CoordinatedGrep {
 
     /// Removes and returns up to one batch of hits in order, stopping at the end of the page or
     /// where a replica could still deliver an earlier key. Entries that only report an unreadable
-    /// value are counted instead of returned.
+    /// or untested value are counted instead of returned.
     mutating func take() -> HitList {
         var hits = HitList()
         var lastLine = 0
-        var lastUnreadable: GrepPosition?
+        var lastReported: GrepPosition?
         let usesWindow = isAtQuorum && confirming == nil
         while !isFull(hits), !isDone,
             usesWindow ? window.moveNext(to: &hits) : merger.moveNext(to: &hits)
@@ -229,23 +229,24 @@ package struct CoordinatedGrep {
                 continue
             }
             let totals = hits.entries[hits.count - 1].totals
-            let isUnreadable =
-                totals.encodings.isUnreadable && confirming == nil && query.target == .values
-            if isUnreadable, totals.matchingLines == 0, !summary.limitReached {
-                summary.unreadableValues += 1
-                lastUnreadable = hits.lastPosition(in: query.order)
+            let isReported =
+                totals.encodings.isReported && confirming == nil
+                && query.target != .unreadableValues
+            if isReported, totals.matchingLines == 0, !summary.limitReached {
+                summary.count(totals.encodings)
+                lastReported = hits.lastPosition(in: query.order)
                 hits.removeLast()
             } else if let line = admitLast(of: &hits) {
-                if isUnreadable { summary.unreadableValues += 1 }
-                (lastLine, lastUnreadable) = (line, nil)
+                if isReported { summary.count(totals.encodings) }
+                (lastLine, lastReported) = (line, nil)
                 hits.anticipate(maxBytes: Self.batchBytes, maxHits: batchLimit.documents)
             } else {
                 hits.removeLast()
                 endPage()
             }
         }
-        if let lastUnreadable {
-            position = lastUnreadable
+        if let lastReported {
+            position = lastReported
         } else if var last = hits.lastPosition(in: query.order), let hit = hits.entries.last {
             let earlier = start?.precedes(last) == false ? start?.matchingLines ?? 0 : 0
             (last.line, last.matchingLines) = (lastLine, earlier + hit.totals.matchingLines)
@@ -334,6 +335,11 @@ package struct CoordinatedGrep {
 }
 
 extension GrepSummary {
+    fileprivate mutating func count(_ encodings: GrepEncodings) {
+        if encodings.isUnreadable { unreadableValues += 1 }
+        if encodings.contains(.untested) { untestedValues += 1 }
+    }
+
     fileprivate mutating func add(_ work: SearchStats, of owner: NodeID) {
         guard work != SearchStats() else { return }
         documentsSearched &+= work.documents

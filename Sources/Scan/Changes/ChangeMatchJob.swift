@@ -61,7 +61,10 @@ final class ChangeMatchJob {
         if verdict == .unreadable { return skipNext(.unreadable) }
         if hits.bytes.count > ChangeMatchOutcome.maxHitBytes { return skipNext(.tooLarge) }
         progress += 1
-        guard verdict == .hit else {
+        // A feed has no summary in which to count an untested value.
+        guard let totals = hits.entries.last?.totals,
+            totals.matchingLines > 0 || totals.encodings.isUnreadable
+        else {
             misses += 1
             return
         }

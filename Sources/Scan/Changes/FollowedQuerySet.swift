@@ -141,8 +141,10 @@ struct FollowedQuerySet {
             matching.formUnion(patterns.decoding)
         } else if isEncoded {
             let decoded = DecodedValue(value)
-            decodingBudget -= decoded.size
-            matching.formUnion(candidates(inDecoded: decoded.textToIndex))
+            var text = decoded.textToIndex
+            _ = decoded.appendEmbeddedDocuments(to: &text)
+            decodingBudget -= max(decoded.size, text.count)
+            matching.formUnion(candidates(inDecoded: text))
             if !decoded.failures.isEmpty {
                 for member in patterns.decoding.subtracting(matching).sorted() {
                     found(member, decoded.encodings)
@@ -157,7 +159,7 @@ struct FollowedQuerySet {
         for part in parts where !patterns.decoding.isSubset(of: matching) {
             guard part.valueForms != .plain else { continue }
             guard decodingBudget > 0 else { return matching.union(patterns.decoding) }
-            let (text, isComplete) = part.textToIndex()
+            let (text, isComplete, _) = part.textToIndex()
             decodingBudget -= isComplete ? text.count : decodingBudget
             matching.formUnion(isComplete ? candidates(inDecoded: text) : patterns.decoding)
         }

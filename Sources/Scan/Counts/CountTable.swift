@@ -12,6 +12,7 @@ package struct CountTable {
         case ungrouped
         /// Hits for whose value the table had no room.
         case dropped
+        case untested
     }
 
     private var entries: [(start: UInt32, length: UInt32, count: Int)] = []
@@ -22,7 +23,7 @@ package struct CountTable {
     /// The entry that was counted last, which is often the next one too.
     private var last = 0
     private let seed: UInt64
-    private var tallies = InlineArray<3, Int>(repeating: 0)
+    private var tallies = InlineArray<4, Int>(repeating: 0)
 
     private static let valueTag = UInt8.max
 
@@ -100,6 +101,7 @@ package struct CountTable {
         if query.grouping == .total, entries.isEmpty { summary.counts = [GrepCount([], count: 0)] }
         summary.limitReached = entries.count > limit
         (summary.unreadableValues, summary.ungrouped) = (self[.unreadable], self[.ungrouped])
+        summary.untestedValues = self[.untested]
         if self[.dropped] > 0 { summary.reasons.insert(.groups) }
     }
 

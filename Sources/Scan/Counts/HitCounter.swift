@@ -1,4 +1,3 @@
-import GrepvineDataTypes
 package import GrepvineDistCore
 import GrepvineSearch
 import GrepvineStorage
@@ -22,7 +21,7 @@ struct HitCounter {
     init(_ query: GrepQuery, seed: UInt64) throws(PatternError) {
         table = CountTable(seed: seed)
         switch query.grouping {
-        case .jsonPath(let path): extractor = try JSONExtractor(path)
+        case .jsonPath(let path): extractor = try JSONExtractor(path, isRaw: query.target == .rawValues)
         case .prefix: prefixLength = query.keyPrefix.count
         case .interval(let length): interval = max(1, length.wholeMilliseconds)
         case .total, .match, nil: break
@@ -57,6 +56,7 @@ struct HitCounter {
         if hits.truncateLast(to: HitList.maxHitBytes) { table[.dropped] += 1 }
         let totals = hits.entries[hits.count - 1].totals
         if decodesValues, totals.encodings.isUnreadable { table[.unreadable] += 1 }
+        if totals.encodings.contains(.untested) { table[.untested] += 1 }
         if readsLines {
             hits.forEachLine(ofHit: hits.count - 1) { line in
                 for match in line.matches where !match.isEmpty {
@@ -69,20 +69,9 @@ struct HitCounter {
         hits.removeLast()
     }
 
-    /// Counts the JSON values in a selected element of a collection of the given type.
-    mutating func add(
-        _ element: DecodedElements.Element, of decoded: DecodedElements, _ type: ContentType
-    ) {
-        guard readsValues else { return }
-        let columns = decoded.columns(of: element)
-        // A hash has a field before its value, and a stream an ID before its fields and values.
-        let first = type == .hash ? 1 : type == .stream ? 2 : 0
-        let found = decoded.withBytes(of: element) { bytes in
-            stride(from: first, to: columns.count, by: 2).count {
-                addValues(in: UnsafeRawBufferPointer(rebasing: bytes[columns[$0]]))
-            }
-        }
-        if found == 0 { table[.ungrouped] += 1 }
+    /// Counts the JSON values in a hash or in a selected element, which may have no document.
+    mutating func add(document: [UInt8]?, isFields: Bool) {
+        if document?.withUnsafeBytes({ extract(from: $0, isFields: isFields) }) != true { table[.ungrouped] += 1 }
     }
 
     /// Empties the table into a hit of `record`. Each line has a group's name, and its count as the
@@ -101,15 +90,15 @@ struct HitCounter {
         table.removeAll()
     }
 
-    /// Counts the values that the path selects in a document, or else in its decoded contents.
+    /// Counts the values that the path selects in a string's document.
     private mutating func addValues(in document: UnsafeRawBufferPointer) -> Bool {
-        if extract(from: document) { return true }
+        if let isFound = extract(from: document) { return isFound }
         guard decodesValues, ValueForms(of: document) == .encoded else { return false }
         return DecodedValue(document).content?.withUnsafeBytes { extract(from: $0) } ?? false
     }
 
-    private mutating func extract(from text: UnsafeRawBufferPointer) -> Bool {
-        extractor?.forEachValue(in: text) { table.add($0, 1) } ?? false
+    private mutating func extract(from text: UnsafeRawBufferPointer, isFields: Bool = false) -> Bool? {
+        extractor?.forEachValue(in: text, isFields: isFields) { table.add($0, 1) }
     }
 }
 
@@ -122,7 +111,7 @@ extension GrepQuery {
     package mutating func prepareForCounting() {
         switch grouping {
         case nil: return
-        case .match: output = .lines
+        case .match: (output, options.decodesMatches) = (.lines, true)
         case .jsonPath: output = .lineCounts
         case .total, .prefix, .interval: if output == .lines { output = .lineCounts }
         }

@@ -1,8 +1,8 @@
 package import GrepvineDistCore
 import GrepvineDocuments
 
-/// All forms of a string, or of one element of a collection (design decision 0130). Creating one
-/// can take a tenth of a second, so the event loop must not.
+/// All forms of a string, or of one element of a collection (docs/design/documents.md). Creating
+/// one can take a tenth of a second, so the event loop must not.
 package struct DecodedValue {
     /// The stored bytes, or what remains after removing some wrappers.
     struct Layer {
@@ -33,6 +33,8 @@ package struct DecodedValue {
     /// The total size of the streams' and runs' contents.
     private var producedBytes = 0
     private var decoder: ValueDecoder
+    /// The encodings of the columns that were transcoded to JSON. If any, the last layer has them.
+    private(set) var serializers: GrepEncodings = []
 
     /// Decodes a string. `limit` replaces `maxBytes`.
     package init(_ bytes: UnsafeRawBufferPointer, limit: Int = maxBytes) {
@@ -45,8 +47,9 @@ package struct DecodedValue {
         contents = columns.map { _ in nil }
         layers.reserveCapacity(2)
         var next: DecodedText? = unsafe DecodedText(copying: element)
-        var columns = columns.enumerated().map { Column(range: $1, root: $0) }
-        while let text = next { next = addLayer(text, &columns) }
+        var inner = columns.enumerated().map { Column(range: $1, root: $0) }
+        while let text = next { next = addLayer(text, &inner) }
+        if !serializers.isEmpty { addTranscodedLayer(columns) }
     }
 
     /// Returns the one JSON text that some bytes stand for, or nil if there is none. `limit` bounds
@@ -71,7 +74,7 @@ package struct DecodedValue {
     /// The number of bytes that decoding has produced.
     package var size: Int { max(decoder.work, producedBytes) }
 
-    /// The decoded text, with base64 within lines decoded and JSON escapes kept.
+    /// The decoded text, with its JSON escapes. Base64 within lines is decoded, except in JSON.
     package var text: [UInt8] { innermost.bytes }
 
     /// The encodings that were removed from `text`, and `failures`.
@@ -79,7 +82,9 @@ package struct DecodedValue {
 
     private var innermost: DecodedText {
         let layer = layers[layers.count - 1]
-        return layer.expansions.last ?? layer.text
+        guard let expanded = layer.expansions.last else { return layer.text }
+        return unsafe layer.text.bytes.withUnsafeBytes { unsafe $0.isJSONRecord }
+            ? layer.text : expanded
     }
 
     /// The lines of all forms other than the stored bytes.
@@ -90,6 +95,15 @@ package struct DecodedValue {
             lines.append(10)
         }
         return lines
+    }
+
+    /// Appends the documents that a path can reach within encoded strings. Returns false if the
+    /// value has no document, or more of these than the limit allows.
+    package func appendEmbeddedDocuments(to lines: inout [UInt8]) -> Bool {
+        unsafe content?.withUnsafeBytes {
+            unsafe JSONFilter.resemblesJSON($0)
+                && (ValueForms(of: $0) != .encoded || EmbeddedDocuments.appendAll(in: $0, to: &lines))
+        } ?? false
     }
 
     /// Returns the content of the outermost streams, or nil if there are none.
@@ -117,7 +131,12 @@ package struct DecodedValue {
                 let column = entry.range
                 let payloads = unsafe decoder.unwrap(bytes.part(column), depth: depth)
                 let gaps = Self.gaps(in: column, between: payloads)
-                if let root = entry.root, payloads.isEmpty {
+                var root = entry.root
+                // A stream within a serialized object is one of its strings, and not a wrapper.
+                if let index = root, let json = unsafe decoder.transcode(bytes.part(column)) {
+                    (contents[index], root) = (json.bytes, nil)
+                    serializers.formUnion(text.encodings.union(json.encodings))
+                } else if let root, payloads.isEmpty {
                     contents[root] =
                         column.count == bytes.count ? text.bytes : Array(text.bytes[column])
                 }
@@ -133,7 +152,7 @@ package struct DecodedValue {
                     inner.bytes +=
                         copied > column.lowerBound ? [10] : text.bytes[copied..<column.lowerBound]
                     places.append(
-                        Column(range: inner.append(payload), root: isWrapper ? entry.root : nil))
+                        Column(range: inner.append(payload), root: isWrapper ? root : nil))
                     if payload.encodings != .base64 { layer.isCompressed = true }
                     producedBytes += payload.content.count
                     copied = column.upperBound
@@ -151,6 +170,25 @@ package struct DecodedValue {
         if copied < text.bytes.count { inner.bytes += text.bytes[copied...] }
         columns = places
         return inner
+    }
+
+    /// Adds the layer in which the contents replace the stored columns.
+    private mutating func addTranscodedLayer(_ columns: [Range<Int>]) {
+        let stored = layers[0].text.bytes
+        var (text, copied) = (DecodedText(bytes: [], encodings: serializers), 0)
+        for case (let column, let content?) in zip(columns, contents) {
+            text.bytes += stored[copied..<column.lowerBound]
+            text.bytes += content
+            copied = column.upperBound
+        }
+        text.bytes += stored[copied...]
+        // The outer layers have reported what is unreadable, and have used their own budget.
+        let outer = exchange(&decoder, with: ValueDecoder(limit: decoder.limit))
+        defer { decoder = outer }
+        let runs = unsafe text.bytes.withUnsafeBytes {
+            unsafe decoder.runs(in: $0, 0..<$0.count, depth: Self.maxDepth)
+        }
+        layers.append(Layer(text: text, expansions: expansions(of: text, runs)))
     }
 
     /// Returns the parts of a column that its payloads do not cover.
@@ -173,7 +211,7 @@ package struct DecodedValue {
     {
         guard !runs.isEmpty else { return [] }
         for run in runs { producedBytes += run.content.count }
-        var places: [Range<Int>] = []
+        var (places, map) = ([Range<Int>](), SourceMap())
         let bytes = text.bytes.replacing(runs) { output, run in
             let start = output.count
             for byte in run.content {
@@ -182,9 +220,11 @@ package struct DecodedValue {
             places.append(start..<output.count)
             // The further lines of a wrapped run remain as empty lines.
             output += text.bytes[run.range].filter { $0 == 10 }
+            map.replace(run.range, by: start..<output.count)
         }
         let expanded = DecodedText(
-            bytes: bytes, encodings: runs.reduce(text.encodings) { $0.union($1.encodings) })
+            bytes: bytes, encodings: runs.reduce(text.encodings) { $0.union($1.encodings) },
+            maps: text.maps + [map])
         let inner = unsafe bytes.withUnsafeBytes { bytes in
             zip(places, runs).flatMap { unsafe decoder.runs(in: bytes, $0, depth: $1.depth) }
         }
@@ -196,6 +236,10 @@ package struct DecodedValue {
 package struct DecodedText {
     package var bytes: [UInt8]
     package var encodings: GrepEncodings
+    /// The steps that led here from the text of a layer, in order.
+    var maps: [SourceMap] = []
+    /// The lines that a hit shows as their layer has them, in order.
+    var originals: [OriginalLine] = []
 }
 
 extension DecodedText {

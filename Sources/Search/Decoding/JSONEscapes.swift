@@ -85,10 +85,12 @@ package enum JSONEscapes {
         }
     }
 
-    /// Returns the text without escapes, or nil if it has none.
-    private static func unescaped(_ text: UnsafeRawBufferPointer, isAbridged: Bool = false)
-        -> [UInt8]?
-    {
+    /// Returns the text without escapes, or nil if it has none. `didReplace` receives the range of
+    /// each escape, and that of its character in the result.
+    static func unescaped(
+        _ text: UnsafeRawBufferPointer, isAbridged: Bool = false,
+        didReplace: (Range<Int>, Range<Int>) -> Void = { _, _ in }
+    ) -> [UInt8]? {
         var output: [UInt8] = []
         var (copied, next) = (0, 0)
         while next < text.count, let found = unsafe first(in: text, from: next) {
@@ -105,11 +107,13 @@ package enum JSONEscapes {
                 if copied < start {
                     unsafe append(text.part(copied..<start), to: &output, isAbridged)
                 }
+                let place = output.count
                 if escape.scalar == 10 {
                     output += [UInt8].lineFeedSymbol
                 } else {
                     UTF8Decoding.forEachByte(of: escape.scalar) { output.append($0) }
                 }
+                didReplace(start..<escape.end, place..<output.count)
                 (copied, index) = (escape.end, escape.end)
             }
             next = lineEnd + 1

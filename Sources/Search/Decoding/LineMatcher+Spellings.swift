@@ -1,6 +1,6 @@
 import GrepvineDistCore
 
-/// The choice of the text in which a value is searched (design decision 0130).
+/// The choice of the text in which a value is searched (docs/design/documents.md).
 extension LineMatcher {
     /// Whether the pattern matches the same lines whether or not quotation marks are escaped.
     package var ignoresEscapedQuotes: Bool { !finder.significantEscapes.contains(0x22, 0x22) }
@@ -9,7 +9,8 @@ extension LineMatcher {
     /// lines spelled so that they match. `isMatch` ignores the query's inversion.
     package mutating func text(of value: DecodedValue) -> (text: DecodedText, isMatch: Bool) {
         var chosen = (text: value.layers[value.layers.count - 1].text, isMatch: false)
-        for layer in value.layers.reversed() where !layer.isCompressed || !query.options.inverted {
+        for (depth, layer) in value.layers.reversed().enumerated()
+        where !layer.isCompressed || !query.options.inverted {
             let expansions = layer.expansions.filter {
                 unsafe $0.bytes.withUnsafeBytes { unsafe hasMatchingLine($0) || respell($0) != nil }
             }
@@ -20,6 +21,10 @@ extension LineMatcher {
                 continue
             }
             text.encodings.formUnion(layer.text.encodings)
+            // A serialized value is one line, which has matched, whatever bytes it is stored in.
+            if query.options.inverted, depth > 0, !value.serializers.isEmpty {
+                text = DecodedText(bytes: [], encodings: [])
+            }
             chosen = (text, true)
             break
         }
@@ -27,58 +32,141 @@ extension LineMatcher {
         return chosen
     }
 
-    /// Replaces the lines that match only in another spelling. Returns nil if there are none.
-    package mutating func respell(_ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [])
-        -> DecodedText?
-    {
+    /// Replaces the lines whose matches come from another spelling. Returns nil if there are none.
+    ///
+    /// - Parameter isSlice: Whether the text is part of a value, which may be JSON as a whole.
+    package mutating func respell(
+        _ text: UnsafeRawBufferPointer, _ expansions: [DecodedText] = [], isSlice: Bool = false
+    ) -> DecodedText? {
+        if case .everyLine = finder.strategy { return nil }
         var result = DecodedText(bytes: [], encodings: [])
-        var offsets = expansions.map { _ in 0 }
-        var (start, copied) = (0, 0)
-        while start < text.count, !finder.isStopped {
+        var places = expansions.map { _ in -1 ..< -1 }
+        var (next, copied) = (0, 0)
+        var isAllJSON: Bool? = isSlice ? true : nil
+        func isJSON(_ line: UnsafeRawBufferPointer) -> Bool {
+            if isAllJSON == nil { isAllJSON = unsafe text.isJSONRecord }
+            return unsafe isAllJSON == true || line.count < text.count && line.isJSONRecord
+        }
+        while next < text.count, !finder.isStopped {
             if expansions.isEmpty {
-                guard let escape = unsafe firstEscape(in: text, from: start) else { break }
-                start = unsafe text.lineStart(of: escape, from: start)
+                guard let escape = unsafe firstEscape(in: text, from: next) else { break }
+                next = unsafe text.lineStart(of: escape, from: next)
             }
-            let end = unsafe text.lineFeed(from: start, to: text.count)
-            let line = unsafe text.part(start..<end)
-            start = end + 1
-            if expansions.isEmpty, unsafe hasMatchingLine(line) { continue }
-            var spelling = unsafe unescapedMatch(line)
+            let range = unsafe next..<text.lineFeed(from: next, to: text.count)
+            let line = unsafe text.part(range)
+            next = range.upperBound + 1
             for (index, expansion) in expansions.enumerated() {
-                unsafe expansion.bytes.withUnsafeBytes {
-                    let other = unsafe $0.part(
-                        offsets[index]..<$0.lineFeed(from: offsets[index], to: $0.count))
-                    offsets[index] += other.count + 1
-                    guard spelling == nil, other.count > 0, unsafe !other.elementsEqual(line) else {
-                        return
-                    }
-                    spelling =
-                        unsafe hasMatchingLine(other)
-                        ? DecodedText(copying: other) : unescapedMatch(other)
-                    spelling?.encodings.formUnion(expansion.encodings)
+                let start = places[index].upperBound + 1
+                places[index] = unsafe expansion.bytes.withUnsafeBytes {
+                    unsafe start..<$0.lineFeed(from: start, to: $0.count)
                 }
             }
-            if let spelling, unsafe !hasMatchingLine(line) {
-                unsafe result.bytes.append(raw: text.part(copied..<end - line.count))
-                result.bytes += spelling.bytes
-                result.encodings.formUnion(spelling.encodings)
-                copied = end
+            let isMatch = unsafe hasMatchingLine(line)
+            if isMatch {
+                guard needsMatches, unsafe !expansions.isEmpty || escapesMoveMatches(in: line),
+                    unsafe !showsOriginals && (!expansions.isEmpty || line.contains(#"{""#.utf8))
+                        || isJSON(line)
+                else { continue }
             }
+            guard
+                let spelling = unsafe spelling(
+                    ofLine: range, in: text, isMatch: isMatch, zip(expansions, places))
+            else { continue }
+            unsafe result.bytes.append(raw: text.part(copied..<range.lowerBound))
+            if showsOriginals, unsafe isJSON(line) {
+                let place = result.bytes.count..<result.bytes.count + spelling.bytes.count
+                result.originals.append(
+                    OriginalLine(
+                        bytes: unsafe Array(line), offset: range.lowerBound, place: place,
+                        maps: spelling.maps))
+            }
+            result.bytes += spelling.bytes
+            result.encodings.formUnion(spelling.encodings)
+            copied = range.upperBound
         }
         guard copied > 0 else { return nil }
         unsafe result.bytes.append(raw: text.part(copied..<text.count))
         return result
     }
 
-    /// Returns the first unescaped spelling of a line that matches.
-    private mutating func unescapedMatch(_ line: UnsafeRawBufferPointer) -> DecodedText? {
-        guard unsafe firstEscape(in: line, from: 0) != nil else { return nil }
-        var match: DecodedText?
-        unsafe JSONEscapes.forEachSpelling(of: line) {
-            guard match == nil, unsafe hasMatchingLine($0) else { return }
-            match = unsafe DecodedText(copying: $0, encodings: .jsonEscapes)
+    /// Whether the result depends on the matches within a line.
+    private var needsMatches: Bool {
+        !query.options.inverted && (query.output == .lines || query.output == .matchCounts)
+    }
+
+    private var showsOriginals: Bool { query.output == .lines && !query.options.decodesMatches }
+
+    /// Returns whether a matching line must be unescaped for its matches. Ranges in the original do
+    /// not justify that for the escapes of most log records: quotes, and a string's last line feed.
+    private mutating func escapesMoveMatches(in line: UnsafeRawBufferPointer) -> Bool {
+        guard showsOriginals else { return true }
+        var start = 0
+        while let escape = unsafe firstEscape(in: line, from: start) {
+            let rest = unsafe line.part(escape + 1..<line.count)
+            if unsafe rest[0] != UInt8(ascii: "\""), unsafe !rest.starts(with: #"n""#.utf8) {
+                return true
+            }
+            start = escape + 2
         }
-        return match
+        return false
+    }
+
+    /// Returns the spelling from which a line's matches are taken, or nil for the line itself.
+    /// Base64 is decoded only if that gives more matches, so that a pattern can extract a token.
+    private mutating func spelling(
+        ofLine range: Range<Int>, in text: UnsafeRawBufferPointer, isMatch: Bool,
+        _ expansions: Zip2Sequence<[DecodedText], [Range<Int>]>
+    ) -> DecodedText? {
+        let line = unsafe text.part(range)
+        var best = unsafe unescapedMatch(line, isMatch: isMatch)
+        best?.maps.insert(SourceMap(droppingFirst: range.lowerBound), at: 0)
+        for (expansion, place) in expansions where best == nil || needsMatches {
+            var other = unsafe expansion.bytes[place].withUnsafeBytes { other -> DecodedText? in
+                guard other.count > 0, unsafe !other.elementsEqual(line) else { return nil }
+                let isMatch = unsafe hasMatchingLine(other)
+                return unsafe unescapedMatch(other, isMatch: isMatch)
+                    ?? (isMatch ? DecodedText(copying: other) : nil)
+            }
+            guard let bytes = other?.bytes else { continue }
+            if isMatch || best != nil {
+                let count = unsafe matchRanges(in: best?.bytes ?? Array(line)).count
+                guard matchRanges(in: bytes).count > count else { continue }
+            }
+            other?.encodings.formUnion(expansion.encodings)
+            other?.maps.insert(
+                contentsOf: expansion.maps + [SourceMap(droppingFirst: place.lowerBound)], at: 0)
+            best = other
+        }
+        // A decoded NUL must not turn a matching text into a binary one.
+        return isMatch && query.binary != .text && best?.bytes.contains(0) == true ? nil : best
+    }
+
+    /// Returns an unescaped spelling of a line that matches. Escapes are removed twice if the line
+    /// has JSON within a string, or if nothing else matches.
+    private mutating func unescapedMatch(_ line: UnsafeRawBufferPointer, isMatch: Bool)
+        -> DecodedText?
+    {
+        guard unsafe firstEscape(in: line, from: 0) != nil,
+            let once = unsafe JSONEscapes.unescaped(line)
+        else { return nil }
+        var match = unsafe once.withUnsafeBytes { unsafe hasMatchingLine($0) } ? once : nil
+        var isNested = false
+        if let twice = unsafe once.withUnsafeBytes({ unsafe JSONEscapes.unescaped($0) }),
+            unsafe match == nil && !isMatch || line.contains(#"{\""#.utf8)
+                || line.contains(#"[\""#.utf8),
+            unsafe twice.withUnsafeBytes({ unsafe hasMatchingLine($0) })
+        {
+            (match, isNested) = (twice, true)
+        }
+        guard let match else { return nil }
+        var text = DecodedText(bytes: match, encodings: .jsonEscapes)
+        if showsOriginals {
+            text.maps = [unsafe SourceMap(unescaping: line)]
+            if isNested {
+                text.maps.append(unsafe once.withUnsafeBytes(SourceMap.init(unescaping:)))
+            }
+        }
+        return text
     }
 
     private mutating func firstEscape(in text: UnsafeRawBufferPointer, from start: Int) -> Int? {

@@ -3,7 +3,7 @@ package import GrepvineDistCore
 /// The search of a stored string for any `GrepQuery.Target`.
 extension LineMatcher {
     /// Appends the hit of a value and returns true, if it has one after `position`. An unreadable
-    /// value without a hit gets an entry with no matching lines.
+    /// or untested value without a hit gets an entry with no matching lines.
     ///
     /// - Parameter forms: The value's forms, if they are known.
     package mutating func search(
@@ -11,31 +11,37 @@ extension LineMatcher {
         version: Version,
         after position: GrepPosition?, into hits: inout HitList
     ) -> Bool {
-        func search(_ text: UnsafeRawBufferPointer, _ encodings: GrepEncodings, isFiltered: Bool)
-            -> Bool
+        func search(_ text: UnsafeRawBufferPointer, _ decoded: DecodedText?, passes: Bool?) -> Bool
         {
-            unsafe self.search(
-                text.bytes, key: key, version: version, after: position,
-                hasPassedFilter: isFiltered,
+            let encodings = decoded?.encodings ?? []
+            guard let passes else {
+                guard unsafe hasMatch(text), !isStopped, !encodings.isUnreadable else {
+                    return false
+                }
+                unsafe hits.append(
+                    key: key, version: version, matchingLines: 0, encodings: .untested)
+                return true
+            }
+            guard passes else { return false }
+            originals = decoded?.originals
+            defer { originals = nil }
+            return unsafe self.search(
+                text.bytes, key: key, version: version, after: position, hasPassedFilter: true,
                 encodings: encodings, into: &hits)
         }
-        if query.target == .keys { return unsafe search(Self.name(of: key), [], isFiltered: false) }
+        let value = unsafe query.target == .keys ? Self.name(of: key) : value
         let forms = query.decodesValues ? unsafe forms ?? ValueForms(of: value) : .plain
         guard forms == .encoded else {
             guard query.target != .unreadableValues else { return false }
             guard forms != .plain, let text = unsafe respell(value) else {
-                return unsafe search(value, [], isFiltered: false)
+                return unsafe search(value, nil, passes: hasFilter ? selects(value) : true)
             }
-            return unsafe passesFilter(value.bytes)
-                && text.bytes.withUnsafeBytes {
-                    unsafe search($0, text.encodings, isFiltered: true)
-                }
+            let passes = unsafe passesFilter(value)
+            return unsafe text.bytes.withUnsafeBytes { unsafe search($0, text, passes: passes) }
         }
         let decoded = unsafe DecodedValue(value)
-        if let text = textToSearch(in: decoded),
-            unsafe text.bytes.withUnsafeBytes({
-                unsafe search($0, text.encodings, isFiltered: true)
-            })
+        if let (text, passes) = textToSearch(in: decoded),
+            unsafe text.bytes.withUnsafeBytes({ unsafe search($0, text, passes: passes) })
         {
             return true
         }
@@ -46,14 +52,20 @@ extension LineMatcher {
         return true
     }
 
-    /// Returns the text that decides about a value's hit, or nil if it cannot have one.
-    package mutating func textToSearch(in value: DecodedValue) -> DecodedText? {
+    /// Returns the text that decides about a value's hit, or nil if it cannot have one. `passes` is
+    /// true, or nil if the JSON path could not test the value.
+    package mutating func textToSearch(in value: DecodedValue) -> (
+        text: DecodedText, passes: Bool?
+    )? {
         // What could not be read may hold a match.
         guard query.target == .values, query.requiresMatchingLine || value.failures.isEmpty
         else { return nil }
         let (text, isMatch) = text(of: value)
-        guard isMatch || !query.requiresMatchingLine else { return nil }
-        return meetsConditions(decoded: value) && jsonFilter.matches(value) ? text : nil
+        guard isMatch || !query.requiresMatchingLine, meetsConditions(decoded: value) else {
+            return nil
+        }
+        let passes = testPath(on: value.content)
+        return passes == false ? nil : (text, passes)
     }
 
     /// Returns a stored key without the prefix of its database.
@@ -63,13 +75,6 @@ extension LineMatcher {
         let name =
             DatabaseKeyPrefix.name(of: bytes, in: DatabaseKeyPrefix.number(of: bytes)) ?? bytes
         return unsafe key.part(key.count - name.count..<key.count)
-    }
-}
-
-extension JSONFilter {
-    /// Returns whether the value has a document that passes.
-    package func matches(_ value: DecodedValue) -> Bool {
-        isEmpty || value.content.map { unsafe matches($0.span.bytes) } == true
     }
 }
 

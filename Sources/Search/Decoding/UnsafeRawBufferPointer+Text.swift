@@ -1,4 +1,5 @@
 import CVectors
+import GrepvineDocuments
 
 /// The `textScore` from which bytes are taken to contain text.
 let minTextScore = 24
@@ -38,6 +39,20 @@ extension UnsafeRawBufferPointer {
             }
         }
         return true
+    }
+
+    /// Whether the text is JSON, or has an object or array between tabs, as an element may.
+    var isJSONRecord: Bool {
+        if unsafe JSONText.isValid(self) { return true }
+        var start = 0
+        while start < count {
+            let end = unsafe first(of: 9, from: start, to: count)
+            if unsafe "{[".utf8.contains(self[start]), unsafe JSONText.isValid(part(start..<end)) {
+                return true
+            }
+            start = end + 1
+        }
+        return false
     }
 
     /// How much more likely the best stretch is to be text or a serialised object than random, in

@@ -1,5 +1,6 @@
 import GrepvineCompression
 import GrepvineDistCore
+import GrepvineDocuments
 
 /// Removes single layers of encoding from one value, within a budget for all of them.
 struct ValueDecoder {
@@ -21,10 +22,38 @@ struct ValueDecoder {
     /// The number of bytes that may still be read by decompressors, which bounds failed attempts.
     private var inputBudget: Int
 
+    /// The most bytes that decompression may produce, and again transcoding.
+    let limit: Int
+    private var transcodedBytes = 0
+
     /// The cost of starting a decompressor, as a number of input bytes.
     private static let attemptCost = 1024
 
-    init(limit: Int) { (budget, inputBudget) = (limit, 4 * limit) }
+    init(limit: Int) { (self.limit, budget, inputBudget) = (limit, limit, 4 * limit) }
+
+    /// Returns the JSON of a value that a serializer has written, or nil for any other value.
+    mutating func transcode(_ bytes: UnsafeRawBufferPointer) -> DecodedText? {
+        guard unsafe Serializer.mayHaveWritten(bytes), transcodedBytes <= limit else { return nil }
+        switch unsafe Serializer.transcode(bytes, limit: limit - transcodedBytes) {
+        case .unrecognized: return nil
+        case .oversized:
+            failures.insert(.oversized)
+            (transcodedBytes, work) = (.max, work + limit)
+            return nil
+        case .document(let json, let serializer):
+            transcodedBytes += json.count
+            work += json.count
+            let encoding: GrepEncodings =
+                switch serializer {
+                case .messagePack: .messagePack
+                case .pickle: .pickle
+                case .php: .php
+                case .marshal: .marshal
+                case nil: .header
+                }
+            return DecodedText(bytes: json, encodings: encoding)
+        }
+    }
 
     /// Returns what a wrapper holds: its streams, or its content if it consists of base64.
     ///

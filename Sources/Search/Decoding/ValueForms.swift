@@ -1,3 +1,5 @@
+import GrepvineDocuments
+
 /// The forms that a value may have besides its stored bytes. Each case includes those before it. A
 /// probe decompresses nothing, so it may report a form that does not exist, but never omits one.
 package enum ValueForms: UInt8, Sendable {
@@ -6,7 +8,7 @@ package enum ValueForms: UInt8, Sendable {
     case quoted
     /// The value has other JSON escapes.
     case escaped
-    /// The value has a compressed stream or base64.
+    /// The value has a compressed stream or base64, or is serialized.
     case encoded
 
     /// Creates the case whose raw value is in the two lowest bits.
@@ -15,30 +17,66 @@ package enum ValueForms: UInt8, Sendable {
 
     /// Probes a string, or one column of an element.
     package init(of bytes: UnsafeRawBufferPointer) {
-        if unsafe StreamHeader.exists(in: bytes)
+        if unsafe StreamHeader.exists(in: bytes) || Serializer.mayHaveWritten(bytes)
             || Base64Run.leading(bytes, hasStream: { _ in true }) != nil
             || Base64Run.first(in: bytes, from: 0, hasStream: { _ in true }) != nil
         {
             self = .encoded
-        } else if let first = unsafe JSONEscapes.first(in: bytes, from: 0) {
-            let other = unsafe JSONEscapes.first(in: bytes, from: first) { _, last in last != 0x22 }
-            self = other == nil ? .quoted : .escaped
         } else {
             self = .plain
+            var next = 0
+            while self != .encoded, let index = unsafe JSONEscapes.first(in: bytes, from: next) {
+                next = index + 2
+                if unsafe Self.followsPHPLength(index, in: bytes) {
+                    self = .encoded
+                } else if self != .escaped {
+                    self = unsafe bytes[index + 1] == 0x22 ? .quoted : .escaped
+                }
+            }
         }
     }
 
     /// Probes the stored lines of a collection, in which each backslash is doubled.
     package init(ofStoredElements bytes: UnsafeRawBufferPointer) {
-        if unsafe !bytes.isText(0..<bytes.count)
-            || Base64Run.candidate(in: bytes, from: 0, Base64Run.minWholeLength) != nil
-        {
-            self = .encoded
-        } else {
-            let backslash = unsafe JSONEscapes.first(in: bytes, from: 0) { scalar, _ in
-                scalar == 0x5c
+        self = .encoded
+        guard unsafe bytes.isText(0..<bytes.count),
+            unsafe Base64Run.candidate(in: bytes, from: 0, Base64Run.minWholeLength) == nil,
+            unsafe !Self.hasSerializedColumn(bytes)
+        else { return }
+        var (forms, next, field) = (Self.plain, 0, 0)
+        while let index = unsafe JSONEscapes.first(in: bytes, from: next) {
+            next = index + 2
+            if unsafe bytes[index + 1] == 0x5c {
+                if unsafe Self.followsPHPLength(index, in: bytes) { return }
+                forms = .escaped
+            } else if unsafe bytes[index + 1] == UInt8(ascii: "n") {
+                // An escaped line feed ends each field and value of a stream entry.
+                if unsafe Serializer.mayHaveWritten(bytes.part(field..<index)) { return }
+                field = next
             }
-            self = backslash == nil ? .plain : .escaped
         }
+        self = forms
+    }
+
+    private static func hasSerializedColumn(_ lines: UnsafeRawBufferPointer) -> Bool {
+        var (start, lineEnd) = (0, -1)
+        while start < lines.count {
+            if start > lineEnd { lineEnd = unsafe lines.lineFeed(from: start, to: lines.count) }
+            let end = unsafe lines.first(of: 9, from: start, to: lineEnd)
+            if unsafe Serializer.mayHaveWritten(lines.part(start..<end)) { return true }
+            start = end + 1
+        }
+        return false
+    }
+
+    /// Returns whether an escape follows a length, as in `s:4:\"name\"`, which is the output of PHP's
+    /// `serialize` within a JSON string.
+    @inline(__always)
+    private static func followsPHPLength(_ index: Int, in bytes: UnsafeRawBufferPointer) -> Bool {
+        let colon = UInt8(ascii: ":")
+        guard index > 3, unsafe bytes[index - 1] == colon else { return false }
+        var start = index - 2
+        while start > 1, unsafe bytes[start] &- 0x30 < 10 { start -= 1 }
+        return unsafe bytes[start] == colon && "sO".utf8.contains(bytes[start - 1])
     }
 }

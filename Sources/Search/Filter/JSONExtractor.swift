@@ -20,9 +20,9 @@ package struct JSONExtractor: Sendable {
     /// Calls `body` for each value, in no particular order, and returns whether there is one.
     /// Returns nil, without any call, if the JSON is invalid or a limit is reached.
     package mutating func forEachValue(
-        in document: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+        in document: UnsafeRawBufferPointer, isFields: Bool = false, _ body: (UnsafeRawBufferPointer) -> Void
     ) -> Bool? {
-        guard hasFastPath else { return unsafe evaluate(document, body) }
+        guard hasFastPath else { return unsafe evaluate(document, isFields, body) }
         var last: JSONNode?
         var count = 0
         let outcome = unsafe matcher.walk(document) { _, value in
@@ -30,7 +30,7 @@ package struct JSONExtractor: Sendable {
             return false
         }
         guard outcome == .complete else {
-            return outcome == .invalid ? nil : unsafe evaluate(document, body)
+            return outcome == .invalid ? nil : unsafe evaluate(document, isFields, body)
         }
         if count <= 1 {
             unsafe last?.withText(buffer: &buffer, body)
@@ -45,9 +45,9 @@ package struct JSONExtractor: Sendable {
 
     @inline(never)
     private mutating func evaluate(
-        _ document: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) -> Void
+        _ document: UnsafeRawBufferPointer, _ isFields: Bool, _ body: (UnsafeRawBufferPointer) -> Void
     ) -> Bool? {
-        let evaluator = unsafe JSONEvaluator(document, entering: scope)
+        let evaluator = unsafe JSONEvaluator(document, entering: scope, isFields: isFields)
         return evaluator?.forEachNode(of: query) { unsafe $0.withText(buffer: &buffer, body) }
     }
 }

@@ -51,9 +51,8 @@ extension GrepQuery {
     /// The `JSONFilter.requiredStrings` of the query's filter; empty if it has no valid one.
     ///
     /// They are a necessary condition for a hit in every mode, including inverted searches and
-    /// `keysWithoutMatch`, because neither inverts the filter. In a collection they hold for each
-    /// decoded element that passes the filter. A hit needs such an element, and a chunk without one
-    /// contributes nothing to the result.
+    /// `keysWithoutMatch`, because neither inverts the filter. They hold for documents, and not
+    /// for the stored lines of a collection; see `SegmentIndexParts.opaque`.
     package var requiredJSONStrings: [[[UInt8]]] {
         filter.jsonPath.flatMap { try? JSONFilter($0) }?.requiredStrings ?? []
     }

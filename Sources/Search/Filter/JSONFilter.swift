@@ -134,7 +134,7 @@ package struct JSONFilter: Sendable {
 
     /// Returns whether a text is valid JSON, or begins and ends like an object or array.
     @inline(__always)
-    private static func resemblesJSON(_ text: UnsafeRawBufferPointer) -> Bool {
+    package static func resemblesJSON(_ text: UnsafeRawBufferPointer) -> Bool {
         guard text.count > 2 else { return unsafe JSONNode(text) != nil }
         let last = unsafe text[text.count - (text[text.count - 1] == 10 ? 2 : 1)]
         switch unsafe (Unicode.Scalar(text[0]), Unicode.Scalar(text[1]), Unicode.Scalar(last)) {

@@ -1,4 +1,4 @@
-import GrepvineDistCore
+package import GrepvineDistCore
 
 /// The required and excluded patterns of a query. A document passes if `grep -l` would list it for
 /// each required pattern, and `grep -L` for each excluded one.
@@ -19,7 +19,7 @@ extension LineMatcher {
     }
 
     /// Returns whether a text without compressed streams or base64 passes.
-    mutating func meetsConditions(_ text: UnsafeRawBufferPointer) -> Bool {
+    package mutating func meetsConditions(_ text: UnsafeRawBufferPointer) -> Bool {
         checkConditions { unsafe $0.matchesAnySpelling(of: text) }
     }
 
@@ -28,9 +28,9 @@ extension LineMatcher {
         unsafe hasMatchingLine(text) || query.target == .values && respell(text) != nil
     }
 
-    /// Returns whether a value passes. What could not be read may match an excluded pattern.
-    mutating func meetsConditions(decoded value: DecodedValue) -> Bool {
-        guard value.failures.isEmpty || query.filter.excluded.isEmpty else { return false }
+    /// Returns whether a value passes.
+    package mutating func meetsConditions(decoded value: DecodedValue) -> Bool {
+        guard value.failures.isEmpty || query.admitsUnreadable else { return false }
         return checkConditions { $0.text(of: value).isMatch }
     }
 
@@ -52,11 +52,17 @@ extension LineMatcher {
 }
 
 extension GrepQuery {
+    /// Whether a value can pass the filter although a part of it is unreadable. That part may match
+    /// an excluded pattern, or hold the member that should have prevented a deletion.
+    package var admitsUnreadable: Bool {
+        filter.excluded.isEmpty && (filter.jsonPath == nil || !options.selectsWholeKeys)
+    }
+
     /// Returns the query that finds the lines of a required or excluded pattern.
     func condition(_ pattern: String) -> GrepQuery {
         var query = GrepQuery(pattern)
         (query.options, query.target, query.binary) = (options, target, binary)
-        query.options.inverted = false
+        (query.options.inverted, query.output) = (false, .keys)
         return query
     }
 

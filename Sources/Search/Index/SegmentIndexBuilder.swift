@@ -46,16 +46,22 @@
     ///   - originalBytes: The size of the segment without compression, if that differs.
     ///   - decode: Returns the text of the encoded value of the record at an offset.
     ///   - decompress: Returns the original value of the compressed record at an offset.
+    ///   - isOpaque: Returns a record's bit of `SegmentIndexParts.opaque`, after all decoding.
     package consuming func finish(
         maxBytes: (_ textBytes: Int) -> Int, originalBytes: Int? = nil, decode: (Int) -> Decoded,
-        decompress: (Int) -> [UInt8] = { _ in [] }, shouldStop: () -> Bool = { false }
+        decompress: (Int) -> [UInt8] = { _ in [] }, shouldStop: () -> Bool = { false },
+        isOpaque: (Int) -> Bool = { _ in false }
     ) -> SegmentIndexParts? {
         var parts = SegmentIndexParts()
         let storedBytes = unsafe segment.count
         let textBytes = originalBytes ?? storedBytes
         sliceSize = max(
             sliceSize, textBytes / max(1, storedBytes) * sliceSize / Self.maxSlicedRatio)
-        guard let blocks = makeBlocks(&parts, decompress, shouldStop) else { return nil }
+        let entries = table.takeSorted()
+        let records = entries.map(\.record)
+        guard let blocks = makeBlocks(of: consume entries, &parts, decompress, shouldStop) else {
+            return nil
+        }
         let range = SignatureLayout.termBitRange
         let termBits = min(
             max(59 - textBytes.leadingZeroBitCount, range.lowerBound), range.upperBound)
@@ -70,7 +76,8 @@
             estimatedBytes += weight * bytes
             collector.drain { counts.blocks[$0] += weight * $1.nonzeroBitCount }
         }
-        let budget = maxBytes(estimatedBytes) - parts.all.reduce(0) { $0 + $1.count }
+        let budget =
+            maxBytes(estimatedBytes) - parts.all.reduce(records.count / 8) { $0 + $1.count }
         var writer = SignatureWriter(
             layout, counts, maxBytes: budget, maxSharedBytes: max(budget, storedBytes / 4))
         for group in 0..<layout.rowBytes {
@@ -84,6 +91,10 @@
         for block in reader.unreadable.sorted() {
             parts.unreadable.append(littleEndian: UInt32(block))
         }
+        for (number, record) in records.enumerated() where isOpaque(Int(record)) {
+            while parts.opaque.count <= number / 8 { parts.opaque.append(0) }
+            parts.opaque[number / 8] |= 1 << (number % 8)
+        }
         for field in [
             storedBytes, parts.documents.count / TrigramIndexView.documentBytes,
             parts.slices.count / TrigramIndexView.sliceBytes, Int(CaseFoldTable.shared.digest),
@@ -95,10 +106,11 @@
 
     /// Writes the tables of documents and slices, and returns all blocks in order; nil if stopped.
     private mutating func makeBlocks(
-        _ parts: inout SegmentIndexParts, _ decompress: (Int) -> [UInt8], _ shouldStop: () -> Bool
+        of entries: [DocumentTableBuilder.Entry], _ parts: inout SegmentIndexParts,
+        _ decompress: (Int) -> [UInt8], _ shouldStop: () -> Bool
     ) -> [Block]? {
         var (documents, slices): ([Block], [Block]) = ([], [])
-        for (number, entry) in table.takeSorted().enumerated() {
+        for (number, entry) in entries.enumerated() {
             if partialRecords.contains(Int(entry.record)) {
                 parts.partial.append(littleEndian: UInt32(number))
             }

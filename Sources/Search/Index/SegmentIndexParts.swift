@@ -20,13 +20,16 @@ package struct SegmentIndexParts: Hashable, Sendable {
     package var unreadable: [UInt8] = []
     /// The 32-bit numbers of the roots and chunks of collections, which hold part of a document.
     package var partial: [UInt8] = []
+    /// One bit for each document that the strings of a JSON path must not rule out. Trailing bytes
+    /// of zero are omitted.
+    package var opaque: [UInt8] = []
 
     package init() {}
 
     /// All sections, in storage order.
     package var all: [[UInt8]] {
-        [header, documents, slices, presentTerms, commonTerms, rows, unreadable, partial]
+        [header, documents, slices, presentTerms, commonTerms, rows, unreadable, partial, opaque]
     }
 
-    package static let count = 8
+    package static let count = 9
 }

@@ -23,7 +23,7 @@ package struct TrigramIndexView: Sendable {
     package let blockCount: Int
     let layout: SignatureLayout
     private let documentTable, sliceTable, presentTerms, commonTerms, rows: IndexSection
-    let unreadable, partial: IndexSection
+    let unreadable, partial, opaque: IndexSection
 
     /// Opens the sections of `SegmentIndexParts.all`. Returns nil if they are inconsistent or were
     /// built with a different case-folding table.
@@ -38,6 +38,7 @@ package struct TrigramIndexView: Sendable {
             blockCount: blockCount, termBits: field(5), hashCount: field(6), sharedBytes: field(7))
         (documentTable, sliceTable, presentTerms) = (section(1), section(2), section(3))
         (commonTerms, rows, unreadable, partial) = (section(4), section(5), section(6), section(7))
+        opaque = section(8)
         guard field(3) == CaseFoldTable.shared.digest,
             documentTable.count == documentCount * Self.documentBytes,
             sliceTable.count == field(2) * Self.sliceBytes,

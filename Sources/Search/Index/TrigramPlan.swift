@@ -48,6 +48,8 @@ package struct TrigramPlan: Sendable {
         for clause in lineClauses { add(clause.map(Gram.all)) }
         let further = query.requiredSyntaxes.flatMap { RequiredStrings($0).usableClauses }
         require(further.sorted { Self.cost($0) < Self.cost($1) }, isPattern: true)
+        // The index does not say which values are documents without decoding.
+        guard target != .rawValues else { return }
         require(query.requiredJSONStrings.map { $0.map(Self.folded) }, isPattern: false)
     }
 
@@ -95,7 +97,8 @@ package struct TrigramPlan: Sendable {
         guard index.unreadable.count == 0 else { return false }
         return lacks(required) || choices.contains { $0.allSatisfy(lacks) }
             || documentClauses.contains {
-                (!$0.isPattern || index.partial.count == 0) && $0.grams.allSatisfy(lacks)
+                ($0.isPattern ? index.partial : index.opaque).count == 0
+                    && $0.grams.allSatisfy(lacks)
             }
     }
 
@@ -127,6 +130,10 @@ package struct TrigramPlan: Sendable {
             filter.keep(anyOf: clause.grams, in: &passing)
             if clause.isPattern {
                 passing.formUnion(try filter.blocks(in: index.partial, among: found))
+            } else {
+                for byte in 0..<min(index.opaque.count, 8 * passing.words.count) {
+                    passing.words[byte / 8] |= UInt64(index.opaque[byte]) << (byte % 8 * 8)
+                }
             }
             try filter.addDocumentsOfSlices(in: &passing)
             passing.insert(slices)

@@ -89,6 +89,7 @@ struct PartAttempt {
         queue = accepted[...]
         (search, stream) = batch.summary == nil ? (.paused, batch.stream) : (.ended, nil)
         counts.unreadable += batch.summary?.unreadableValues ?? 0
+        counts.untested += batch.summary?.untestedValues ?? 0
         guard let summary = batch.summary, !summary.coversAllPartitions else { return }
         let reasons = summary.reasonNames.joined(separator: ", ")
         fail(

@@ -69,6 +69,7 @@ struct GrepCommandOptions {
         } else {
             try configureFormat(values)
         }
+        query.options.decodesMatches = style.onlyMatching && style.format != .json
         configureContext(values)
         configureBinaryMode(values)
         if let problem = query.targetProblem { throw CommandError(problem) }

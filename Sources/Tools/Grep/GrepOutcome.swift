@@ -41,6 +41,7 @@ package struct GrepOutcome: Hashable {
                 "incomplete: too many distinct values (the limit is \(GrepGrouping.maxGroups)), or"
                     + " too long ones; groups are missing and the counts are lower bounds")
         }
+        if let warning = summary.untestedWarning { messages.append(warning) }
         if summary.ungrouped > 0, query != nil {
             messages.append("not counted: \(summary.ungrouped) without a value at the JSON path")
         }
@@ -100,5 +101,14 @@ package struct GrepOutcome: Hashable {
         }
         return runs.map { $0.count == 1 ? "\($0.lowerBound)" : "\($0.lowerBound)-\($0.upperBound)" }
             .joined(separator: ", ")
+    }
+}
+
+extension GrepSummary {
+    /// The message about `untestedValues`; nil if there are none.
+    var untestedWarning: String? {
+        guard untestedValues > 0 else { return nil }
+        return "not tested: \(untestedValues) \(untestedValues == 1 ? "value" : "values")"
+            + " that the JSON path could not read as a document"
     }
 }

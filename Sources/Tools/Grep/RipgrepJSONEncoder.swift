@@ -58,6 +58,7 @@ struct RipgrepJSONEncoder {
                     json.member("searches_with_match", found.documents)
                 }
                 json.member("unreadable_values", summary.unreadableValues)
+                json.member("untested_values", summary.untestedValues)
             }
             json.member("type", "summary")
         }

@@ -8,6 +8,7 @@ struct ChangePreview {
         var count = 0
         var keys: [Key] = []
         var unreadableValues = 0
+        var untestedValues = 0
     }
 
     private static let maxKeys = 5
@@ -75,11 +76,20 @@ struct ChangePreview {
         return "incomplete: \(values) unreadable and may hide a match (--unreadable):\n\(keys)"
     }
 
+    /// A note on the keys for which the conditions give no single answer; nil if there are none.
+    var untestedNote: String? {
+        let count = all.untestedValues
+        guard count > 0 else { return nil }
+        return "left alone: \(BenchReport.grouped(count)) \(count == 1 ? "key" : "keys") that the"
+            + " conditions could not test, or in which they select only some elements"
+    }
+
     var json: String {
         JSONWriter.line { json in
             json.member("matched", count)
             json.member("collections", collections.count)
             json.member("unreadable_values", all.unreadableValues)
+            json.member("untested_values", all.untestedValues)
         }
     }
 
@@ -119,6 +129,7 @@ struct ChangePreview {
                 if matches.count <= limit { matches.keys.append(hit.key) }
             case .summary(var summary):
                 matches.unreadableValues = summary.unreadableValues
+                matches.untestedValues = summary.untestedValues
                 guard !summary.coversAllPartitions else { break }
                 summary.cursor = nil
                 let outcome = GrepOutcome(summary, hasMatches: true, query: nil)

@@ -56,6 +56,7 @@ struct GrepChange {
         let preview = try await ChangePreview(work, client, timeout: values.givenTimeout)
         work.expectedCount = preview.count
         if let warning = preview.warning { console.printMessage("grepvine: \(warning)") }
+        if let note = preview.untestedNote { console.printMessage("grepvine: \(note)") }
         guard preview.count > 0, !values.toggle("dry-run") else {
             console.output.write(
                 values.toggle("json")

@@ -20,6 +20,7 @@ extension Job {
             text += ", \(BenchReport.grouped(counts.skipped)) changed meanwhile"
         }
         if counts.rejected > 0 { text += ", \(BenchReport.grouped(counts.rejected)) rejected" }
+        if counts.untested > 0 { text += ", \(BenchReport.grouped(counts.untested)) left alone" }
         if counts.unreadable > 0 {
             text += ", \(BenchReport.grouped(counts.unreadable)) unreadable"
         }

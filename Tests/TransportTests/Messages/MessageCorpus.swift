@@ -41,7 +41,9 @@ enum MessageCorpus {
     }()
     private static let lease = JobLease(job: "j", part: 0, token: .max)
     private static let progress = JobProgress(
-        cursor: 4, counts: JobCounts(applied: 1, skipped: 2, rejected: 3, lines: 4, unreadable: 5),
+        cursor: 4,
+        counts: JobCounts(
+            applied: 1, skipped: 2, rejected: 3, lines: 4, unreadable: 5, untested: 6),
         errors: [JobError(code: "c", message: "m")])
 
     static let requests: [Request] = [
@@ -151,6 +153,7 @@ enum MessageCorpus {
         var query = GrepQuery("new")
         query.filter.newerThan = .seconds(90)
         (query.filter.required, query.filter.excluded) = (["a", "b"], ["c"])
+        (query.options.decodesMatches, query.options.selectsWholeKeys) = (true, true)
         (query.filter.olderThan, query.grouping) = (.seconds(9), .interval(.seconds(60)))
         return query
     }()
@@ -300,7 +303,7 @@ enum MessageCorpus {
         summary.missing = [Partition(number: 0), Partition(number: 1023)]
         summary.reasons = [.deadline, .overloaded, .stale, .unreadable, .groups]
         (summary.counts, summary.ungrouped) = ([GrepCount([0, 255], count: 70_000)], 3)
-        summary.unreadableValues = 300
+        (summary.unreadableValues, summary.untestedValues) = (300, 7)
         summary.limitReached = true
         summary.cursor = "AbC-_"
         summary.documentsSearched = 12

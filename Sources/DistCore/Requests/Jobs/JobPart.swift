@@ -42,21 +42,26 @@ package struct JobCounts: Hashable, Sendable {
     package var lines: Int
     /// Values that the search could not decode in full, and that may therefore hide a match.
     package var unreadable: Int
+    /// Keys that were left alone because a condition could not test them, or held for only some of
+    /// their elements.
+    package var untested: Int
 
     package init(
-        applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0, unreadable: Int = 0
+        applied: Int = 0, skipped: Int = 0, rejected: Int = 0, lines: Int = 0, unreadable: Int = 0,
+        untested: Int = 0
     ) {
         (self.applied, self.skipped, self.rejected, self.lines) = (
             applied, skipped, rejected, lines
         )
-        self.unreadable = unreadable
+        (self.unreadable, self.untested) = (unreadable, untested)
     }
 
     package static func + (left: JobCounts, right: JobCounts) -> JobCounts {
         JobCounts(
             applied: left.applied + right.applied, skipped: left.skipped + right.skipped,
             rejected: left.rejected + right.rejected, lines: left.lines + right.lines,
-            unreadable: left.unreadable + right.unreadable)
+            unreadable: left.unreadable + right.unreadable, untested: left.untested + right.untested
+        )
     }
 }
 

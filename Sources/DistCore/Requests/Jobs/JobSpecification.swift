@@ -126,6 +126,7 @@ package struct GrepJob: Hashable, Sendable {
     package var searchQuery: GrepQuery {
         var search = query
         search.consistency = .quorum
+        search.options.selectsWholeKeys = query.filter.examinesContent
         if search.output != .keysWithoutMatch { search.output = .keys }
         if let cutoff { search.filter.resolveAges(at: cutoff.wall) }
         return search

@@ -106,7 +106,8 @@ enum GrepCommands {
         _ summary: GrepSummary, of grep: GrepReplyBuffer, _ version: RESPVersion,
         to output: inout IOBuffer
     ) {
-        output.appendMapHeader(grep.query.grouping == nil ? 11 : 12, version)
+        let hasPath = grep.query.filter.jsonPath != nil
+        output.appendMapHeader((grep.query.grouping == nil ? 11 : 12) + (hasPath ? 1 : 0), version)
         output.appendBulk("complete")
         output.appendBoolean(summary.isComplete, version)
         output.appendBulk("missing")
@@ -135,6 +136,10 @@ enum GrepCommands {
         output.appendInteger(summary.unreadableValues)
         output.appendBulk("encodings")
         grep.hits.bytes.withUnsafeBytes { appendEncodings(of: grep, $0, to: &output) }
+        if hasPath {
+            output.appendBulk("untested_values")
+            output.appendInteger(summary.untestedValues)
+        }
         guard grep.query.grouping != nil else { return }
         output.appendBulk("ungrouped")
         output.appendInteger(summary.ungrouped)

@@ -35,6 +35,7 @@ extension MCPTool {
         ],
         output: .covered([
             "documents": .array(of: grepDocument), "unreadable_values": .integer,
+            "untested_values": .integer,
             "counts": .array(of: .object(["value": .string, "count": .integer])),
             "ungrouped": .integer.described("Hits without a value at the path of count_by."),
         ]),
@@ -161,6 +162,9 @@ struct MCPGrep: MCPToolRun {
         }
         if summary.ungrouped > 0 { lines.append("\(summary.ungrouped) without a value") }
         if lines.isEmpty { lines = ["No matches."] }
+        if summary.untestedValues > 0 {
+            lines.append("Values that the JSON path could not test: \(summary.untestedValues).")
+        }
         if summary.unreadableValues > 0 {
             let warning =
                 "Values that could not be decoded, and may hide a match:"
@@ -170,6 +174,7 @@ struct MCPGrep: MCPToolRun {
         return .finish(
             MCPResult(coverage, lines: lines) { json in
                 json.member("unreadable_values", summary.unreadableValues)
+                json.member("untested_values", summary.untestedValues)
                 json.objects("documents", of: documents, write)
                 json.member("ungrouped", summary.ungrouped)
                 json.objects("counts", of: groups) { json, group in

@@ -67,6 +67,7 @@ struct FileGrep {
         let elapsed = Duration.nanoseconds(CurrentProcess.monotonicNanoseconds - start)
         printer.finish(summary, elapsed: elapsed, to: &bytes)
         writeOutput(force: true)
+        if let warning = summary.untestedWarning { console.printMessage("grepvine: \(warning)") }
         return exitCode
     }
 
@@ -113,10 +114,13 @@ struct FileGrep {
         if hasForms, !decodes { encodings.insert(.oversized) }
         if encodings.isUnreadable, request.query.output == .keysWithoutMatch { return }
         if encodings.isUnreadable, !request.query.filter.excluded.isEmpty { return }
-        if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold {
+        if !decodes, request.query.output == .lines, text.count > Self.streamingThreshold,
+            request.query.filter.jsonPath == nil
+        {
             searchStreaming(entry, text, encodings)
-        } else if var hit = decodes ? searchDecoding(entry, text) : search(entry, text) {
-            let isSelected = hit.matchingLines > 0 || !hit.encodings.isUnreadable
+        } else if var hit = search(entry, text, forms: decodes ? nil : .plain) {
+            if hit.encodings.contains(.untested) { summary.untestedValues += 1 }
+            let isSelected = hit.matchingLines > 0 || !hit.encodings.isReported
             encodings.formUnion(hit.encodings)
             hit.encodings = encodings
             if isSelected { print(hit, of: entry) }
@@ -167,21 +171,13 @@ struct FileGrep {
     }
 
     private mutating func search(
-        _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
-    ) -> DocumentHit? {
-        let key = Key(entry.path)
-        return entry.isExplicit
-            ? explicitFileMatcher.search(bytes.bytes, key: key, version: .zero)
-            : discoveredFileMatcher.search(bytes.bytes, key: key, version: .zero)
-    }
-
-    private mutating func searchDecoding(
-        _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer
+        _ entry: FileWalk.Entry, _ bytes: UnsafeRawBufferPointer, forms: ValueForms?
     ) -> DocumentHit? {
         func search(_ matcher: inout LineMatcher) -> DocumentHit? {
             var hits = HitList()
             _ = entry.path.withUnsafeBytes {
-                matcher.search(value: bytes, key: $0, version: .zero, after: nil, into: &hits)
+                matcher.search(
+                    value: bytes, forms: forms, key: $0, version: .zero, after: nil, into: &hits)
             }
             return hits.first
         }

@@ -4,7 +4,9 @@ extension MsgpackWriter {
     package mutating func write(_ query: GrepQuery) {
         writeArray(count: GrepQuery.fieldCount)
         write(query.pattern)
-        let options = UInt64(query.options.bits | query.target.rawValue << 6)
+        var options = UInt64(query.options.bits | query.target.rawValue << 6)
+        if query.options.decodesMatches { options |= 512 }
+        if query.options.selectsWholeKeys { options |= 1024 }
         write(options | (query.renewsTimeout ? 256 : 0))
         write(UInt64(query.output.rawValue))
         write(UInt64(query.binary.rawValue))
@@ -98,7 +100,7 @@ extension MsgpackWriter {
     }
 
     package mutating func write(_ summary: GrepSummary) {
-        writeArray(count: 10)
+        writeArray(count: 11)
         write(binary: PackedUInt16.encode(summary.missing.map(\.number)))
         write(summary.reasons)
         write(summary.limitReached)
@@ -120,6 +122,7 @@ extension MsgpackWriter {
             write(binary: group.value)
             write(count: group.count)
         }
+        write(count: summary.untestedValues)
     }
 }
 
@@ -263,7 +266,7 @@ extension MsgpackReader {
     }
 
     package mutating func readGrepSummary() throws(MsgpackError) -> GrepSummary {
-        try enterArray(10)
+        try enterArray(11)
         var summary = GrepSummary()
         summary.missing = try readPartitions()
         summary.reasons = try readReasons()
@@ -280,6 +283,7 @@ extension MsgpackReader {
             try reader.enterArray(2)
             return GrepCount(try reader.readBytes(), count: try reader.readCount())
         }
+        summary.untestedValues = try readCount()
         return summary
     }
 
@@ -315,11 +319,13 @@ extension MsgpackReader {
     /// because ignoring them would change the meaning of the query.
     private mutating func readOptions(into query: inout GrepQuery) throws(MsgpackError) {
         let bits = try readUInt()
-        guard bits < 512, let target = GrepQuery.Target(rawValue: UInt8(bits >> 6 & 3)) else {
+        guard bits < 2048, let target = GrepQuery.Target(rawValue: UInt8(bits >> 6 & 3)) else {
             throw .invalid("known grep options")
         }
         (query.options, query.target) = (GrepQuery.Options(bits: UInt8(bits & 63)), target)
         query.renewsTimeout = bits & 256 != 0
+        query.options.decodesMatches = bits & 512 != 0
+        query.options.selectsWholeKeys = bits & 1024 != 0
     }
 }
 

@@ -81,9 +81,10 @@ extension MsgpackWriter {
     }
 
     mutating func write(_ counts: JobCounts) {
-        writeArray(count: 5)
+        writeArray(count: 6)
         for count in [
             counts.applied, counts.skipped, counts.rejected, counts.lines, counts.unreadable,
+            counts.untested,
         ] {
             write(count: count)
         }
@@ -167,10 +168,13 @@ extension MsgpackReader {
     }
 
     mutating func readJobCounts() throws(MsgpackError) -> JobCounts {
-        try enterArray(exactly: 5)
+        // The jobs in a data directory of 0.1.0 lack the last count.
+        let length = try readArrayCount()
+        guard length == 5 || length == 6 else { throw .invalid("an array of 6 elements") }
         return JobCounts(
             applied: try readCount(), skipped: try readCount(), rejected: try readCount(),
-            lines: try readCount(), unreadable: try readCount())
+            lines: try readCount(), unreadable: try readCount(),
+            untested: length == 6 ? try readCount() : 0)
     }
 
     mutating func readJobErrors() throws(MsgpackError) -> [JobError] {

@@ -1,0 +1,185 @@
+import GrepvineDistCore
+import GrepvineStorage
+import Testing
+
+@testable import GrepvineEngine
+@testable import GrepvineReplication
+@testable import NodeTestSupport
+
+@Suite("One document for each value")
+struct DocumentTests {
+    /// A record with a number below 128 and a short string.
+    private struct Account {
+        let id: UInt8
+        let plan: String
+
+        var json: String { #"{"id":\#(id),"plan":"\#(plan)"}"# }
+        var php: String { #"a:2:{s:2:"id";i:\#(id);s:4:"plan";s:\#(plan.utf8.count):"\#(plan)";}"# }
+
+        var strings: [[UInt8]] {
+            let (text, size) = (Array(plan.utf8), UInt8(plan.utf8.count))
+            let (first, second) = (Array("id".utf8), Array("plan".utf8))
+            let parts: [[[UInt8]]] = [
+                [[0x82, 0xa2], first, [id, 0xa4], second, [0xa0 + size], text],
+                [[0x80, 4, 0x7d, 0x28, 0x8c, 2], first, [0x4b, id, 0x8c, 4], second, [0x8c, size], text, [0x75, 0x2e]],
+                [[4, 8, 0x7b, 7, 0x3a, 7], first, [0x69, id + 5, 0x3a, 9], second, [0x22, size + 5], text],
+            ]
+            let texts = [json, json.replacing("p", with: #"\u0070"#), php]
+            let plain = parts.map { Array($0.joined()) } + texts.map { Array($0.utf8) }
+            return plain + plain.map(ValueEncoding.rails.encode) + plain.map(ValueEncoding.base64OfZlib.encode)
+        }
+
+        /// Commands without their key, each of which stores the record in a collection.
+        var commands: [[String]] {
+            let fields = ["id", "\(id)", "plan", plan]
+            let padding = (0..<60).map { "padding \($0)" }
+            return [
+                ["HSET"] + fields, ["HSET"] + fields + padding, ["XADD", "1-0"] + fields,
+                ["RPUSH", json], ["SADD", php], ["ZADD", "1", ValueEncoding.base64OfZlib.string(php)],
+            ]
+        }
+    }
+
+    private typealias Condition = (path: String, holds: (Account) -> Bool)
+
+    private static let plans = ["pro", "free", "Zürich"]
+    private static let accounts = (1...6).map { Account(id: UInt8(2 * $0), plan: plans[$0 % 3]) }
+    private static let otherValues = ["plain text", #"{"id":4,"#, "{'id': 4}", "[INFO] [x]"]
+
+    /// Stores each form of each account under `ID:FORM`, and values without a document under `x`.
+    private static func fixture() -> (SearchFixture, keys: [UInt8: [Key]]) {
+        let fixture = SearchFixture()
+        let client = TestRedisClient(TestNode { $0.limits.chunkSize = 256 })
+        var keys: [UInt8: [Key]] = [:]
+        for account in accounts {
+            func nextKey() -> String {
+                let key = "\(account.id):\(keys[account.id]?.count ?? 0)"
+                keys[account.id, default: []].append(Key(key))
+                return key
+            }
+            for value in account.strings { fixture.set(Key(nextKey()), value) }
+            for words in account.commands { _ = client.complete([words[0], nextKey()] + words[1...]) }
+        }
+        for text in otherValues {
+            fixture.set(Key("x\(text)"), Array(text.utf8))
+            fixture.set(Key("xz\(text)"), ValueEncoding.zlib.encode(text))
+            _ = client.complete(["RPUSH", "xl\(text)", text])
+        }
+        for segment in client.test.node.store.snapshot() {
+            segment.forEachRecord { fixture.store.merge($0, hash: fixture.store.hash(of: $0)) == .accepted }
+        }
+        fixture.indexEverySegment(blockSize: 512)
+        return (fixture, keys)
+    }
+
+    private static func condition(depth: Int, _ random: inout SeededGenerator) -> Condition {
+        let (id, plan) = (UInt8.random(in: 1...13, using: &random), plans.randomElement(using: &random)!)
+        switch Int.random(in: 0..<(depth == 0 ? 5 : 9), using: &random) {
+        case 0: return ("$.id == \(id)", { $0.id == id })
+        case 1: return ("$.id > \(id)", { $0.id > id })
+        case 2: return ("$.plan == '\(plan)'", { $0.plan == plan })
+        case 3: return ("$.plan != '\(plan)'", { $0.plan != plan })
+        case 4: return ("$.absent", { _ in false })
+        case let kind:
+            let (a, b) = (condition(depth: depth - 1, &random), condition(depth: depth - 1, &random))
+            if kind < 7 { return ("(\(a.path) && \(b.path))", { a.holds($0) && b.holds($0) }) }
+            return ("(\(a.path) || \(b.path))", { a.holds($0) || b.holds($0) })
+        }
+    }
+
+    /// Searches with and without the index, and expects the same hits.
+    private static func hits(_ query: GrepQuery, _ fixture: SearchFixture) throws -> [DocumentHit] {
+        #expect(fixture.snapshot(withIndex: true).contains { $0.index != nil })
+        let hits = try SearchFixture.run(query, fixture.snapshot(withIndex: false)).hits
+        let isSame = try hits == SearchFixture.run(query, fixture.snapshot(withIndex: true)).hits
+        #expect(isSame, "\(query.filter.jsonPath ?? query.pattern)")
+        return hits
+    }
+
+    private static func keys(where path: String, _ fixture: SearchFixture) throws -> (selected: [Key], untested: Int) {
+        var query = GrepQuery("")
+        query.filter.jsonPath = path
+        let hits = try hits(GrepJob(query, .delete).searchQuery, fixture)
+        return (hits.filter { $0.matchingLines > 0 }.map(\.key), hits.count { $0.encodings.contains(.untested) })
+    }
+
+    private static func fixture(of value: [UInt8]) -> SearchFixture {
+        let fixture = SearchFixture()
+        fixture.set("k", value)
+        fixture.indexEverySegment(blockSize: 512)
+        return fixture
+    }
+
+    @Test("a condition and its negation divide the documents, and count the other values")
+    func negation() throws {
+        var random = SeededGenerator(seed: 76)
+        let (fixture, keys) = Self.fixture()
+        for _ in 0..<12 {
+            let path = Self.condition(depth: 2, &random).path
+            let (yes, no) = try (Self.keys(where: path, fixture), Self.keys(where: "!(\(path))", fixture))
+            #expect((yes.selected + no.selected).sorted() == keys.values.joined().sorted(), "\(path)")
+            #expect(yes.untested == 3 * Self.otherValues.count && no.untested == yes.untested)
+        }
+    }
+
+    @Test("every form of a record gives the same answer, with and without the index")
+    func forms() throws {
+        var random = SeededGenerator(seed: 77)
+        let (fixture, keys) = Self.fixture()
+        for _ in 0..<24 {
+            let (path, holds) = Self.condition(depth: 2, &random)
+            let expected = Self.accounts.filter(holds).flatMap { keys[$0.id]! }.sorted()
+            #expect(try Self.keys(where: path, fixture).selected == expected, "\(path)")
+        }
+        var count = GrepQuery("")
+        count.grouping = .jsonPath("$.plan")
+        count.prepareForCounting()
+        let sizes = try Self.hits(count, fixture).suffix(3).map(\.matchingLines)
+        #expect(sizes == Self.plans.map { _ in 2 * keys[2]!.count })
+    }
+
+    @Test("the index finds a member of a document within a string")
+    func embedded() throws {
+        let account = Account(id: 7, plan: "pro")
+        let texts = [account.json, account.php].map { $0.replacing("\"", with: "\\\"") }
+        let runs = account.strings.prefix(6).map { String(decoding: ValueEncoding.base64OfZlib.encode($0), as: UTF8.self) }
+        for text in texts + runs {
+            let fixture = Self.fixture(of: Array(#"{"body":"\#(text)"}"#.utf8))
+            #expect(try Self.keys(where: "$.body.plan == 'pro'", fixture).selected == ["k"], "\(text)")
+            #expect(try Self.keys(where: "$.plan", fixture).selected == [])
+        }
+    }
+
+    @Test("a serialized value matches as JSON and as stored, and -v selects it for neither", arguments: [#""id":7"#, "i:7;"])
+    func layers(_ pattern: String) throws {
+        let fixture = Self.fixture(of: Array(Account(id: 7, plan: "p\nro").php.utf8))
+        var query = GrepQuery(pattern)
+        #expect(try Self.hits(query, fixture).map(\.matchingLines) == [1])
+        query.options.inverted = true
+        #expect(try Self.hits(query, fixture) == [])
+    }
+
+    @Test(
+        "JSON is shown as written with its ranges, and -o gives the decoded matches",
+        arguments: [
+            [#"{"to":"zo\u00eb.m@x"}"#, #"zo\u00eb.m@x"#, "zoë.m@x"],
+            [#"{"log":"{\"to\":\"zo\\u00eb@x\"}"}"#, #"zo\\u00eb@x"#, "zoë@x"],
+            [#"["to\nada@x","C:\\new@x"]"#, "ada@x new@x", "ada@x new@x"],
+            ["[\n\"\\u00eb@x\",\n\"b@x\",\n\"c\\u0040x\"]", #"\u00eb@x b@x c\u0040x"#, "ë@x b@x c@x"],
+            [
+                "[\n\"\\\"a@x\",\"d3JpdGUgdG8gYkB4IG9yIGNAeCB0b2RheQ==\",\"d@x\"]",
+                "a@x d3JpdGUgdG8gYkB4IG9yIGNAeCB0b2RheQ== d@x", "a@x b@x c@x d@x",
+            ],
+        ])
+    func output(_ row: [String]) throws {
+        let value = Array(row[0].utf8)
+        for isDecoded in [false, true] {
+            var query = GrepQuery(#"[\w.]+@x"#)
+            query.options.decodesMatches = isDecoded
+            let lines = try Self.hits(query, Self.fixture(of: value)).flatMap(\.lines)
+            let matches = lines.flatMap { line in line.matches.map { line.bytes[$0] } }
+            #expect(String(decoding: Array(matches.joined(separator: [32])), as: UTF8.self) == row[isDecoded ? 2 : 1])
+            #expect(isDecoded || lines.allSatisfy { value[$0.offset...].starts(with: $0.bytes) })
+        }
+    }
+}
