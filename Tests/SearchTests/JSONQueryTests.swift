@@ -50,6 +50,8 @@ struct JSONQueryTests {
     @Test(
         "a path steps into a string, except by a descendant segment",
         arguments: [
+            #"a:2:{i:0;a:1:{i:0;i:4711;}i:1;a:1:{s:2:"ok";b:1;}}"#,
+            "gASVLQAAAAAAAABdlChdlE1nEmF9lCiMAm9rlIiMBXF1ZXVllIwNbm90aWZpY2F0aW9uc5R1ZS4=",
             #"[[4711],{"ok":true}]"#, "W1s0NzExXSx7Im9rIjp0cnVlfV0=",
             "H4sIAAAAAAACA4uONjE3NIzVqVbKz1ayKikqTa2NBQAZB7WiFAAAAA==",
         ])
@@ -62,6 +64,20 @@ struct JSONQueryTests {
             #expect(try test(condition, document) == true, "\(condition)")
         }
         #expect(try test("$[?@.ok]", jsonString(content)) == true)
+        #expect(try test("$.body[1].ok", document, isFields: true) == true)
+    }
+
+    @Test("the index finds a value within strings at every depth", arguments: 0...3)
+    func index(depth: Int) throws {
+        let documents = [#"{"city":"Z\u00fcrich"}"#, #"{"city":"Bern"}"#].map { innermost in
+            (0..<depth).reduce(innermost) { inner, _ in "[\(jsonString(inner))]" }
+        }
+        let condition = "$" + String(repeating: "[0]", count: depth) + ".city == 'Zürich'"
+        var query = GrepQuery("")
+        query.filter.jsonPath = condition
+        let all = documents + repeatElement("{}", count: 16)
+        #expect(try IndexedDocuments(all.map { Array($0.utf8) }).candidates(query) == [0])
+        #expect(try documents.map { try test(condition, $0) } == [true, false])
     }
 
     @Test("a field that spells a number compares as a number and as a string")

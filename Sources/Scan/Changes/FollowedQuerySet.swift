@@ -142,7 +142,9 @@ struct FollowedQuerySet {
         } else if isEncoded {
             let decoded = DecodedValue(value)
             var text = decoded.textToIndex
-            _ = decoded.appendEmbeddedDocuments(to: &text)
+            if !decoded.appendEmbeddedDocuments(to: &text), decoded.document != nil {
+                matching.formUnion(patterns.decoding)
+            }
             decodingBudget -= max(decoded.size, text.count)
             matching.formUnion(candidates(inDecoded: text))
             if !decoded.failures.isEmpty {

@@ -52,8 +52,15 @@ import GrepvineDocuments
     func document(in string: JSONNode) -> JSONNode? {
         guard scope != .none, Self.mayExist(in: string) else { return nil }
         if let result = known[string] { return result }
+        let content = string.text
+        // A collection is probed as it is stored, without the escapes of its object.
+        if isFields, string.stringDepth == 0,
+            unsafe content.withUnsafeBytes(ValueForms.init(of:)) == .encoded
+        {
+            isKnownAsEncoded = true
+        }
         var document: JSONNode?
-        if let text = decode(string.text) {
+        if let text = decode(content) {
             let copy = UnsafeMutableRawBufferPointer.allocate(byteCount: text.count, alignment: 1)
             unsafe copy.copyBytes(from: text)
             unsafe texts.append(copy)
@@ -85,7 +92,7 @@ import GrepvineDocuments
             if !value.failures.isEmpty { isComplete = false }
             return nil
         }
-        if !isFields, !isKnownAsEncoded { isComplete = false }
+        if !isKnownAsEncoded { isComplete = false }
         return text
     }
 
