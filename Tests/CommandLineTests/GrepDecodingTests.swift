@@ -44,11 +44,27 @@ struct GrepDecodingTests {
         }
     }
 
+    @Test("a value without a document is reported, and a serialized one is printed as JSON")
+    func documents() async throws {
+        let node = try SingleNodeFixture()
+        _ = await node.run("set", "php", #"a:1:{s:2:"id";i:7;}"#)
+        _ = await node.run("set", "text", "seven")
+        for level: RawArgument in ["one", "quorum"] {
+            let run = await node.run("grep", "--json-path", "$.id != 8", "--consistency", level)
+            #expect(run.output == "php:{\"id\":7}\n" && run.code == .success)
+            #expect(run.errors.contains("not tested: 1 value "))
+        }
+        #expect(await node.run("get", "--decode", "php").output == #"{"id":7}"#)
+    }
+
     @Test("a decoded element of a collection remains one line")
     func collection() {
         var entry = Entry(
             value: Array("a\t\(Self.zlib)\nb\tplain\n".utf8), contentType: .hash, version: .zero,
             expiry: nil, mayBeStale: false)
+        var object = entry
+        _ = object.decodeDocument(at: SystemClock.wall())
+        #expect(object.value.starts(with: #"{"a":"first\nneedle, needle\n","b":"plain"}"#.utf8))
         let encodings = entry.removeEncodings(at: SystemClock.wall())
         #expect(encodings == [.base64, .zlib])
         #expect(entry.value == Array("a\tfirst\\nneedle, needle\\n\nb\tplain\n".utf8))

@@ -1,4 +1,6 @@
+import Foundation
 import GrepvineDistCore
+import GrepvineScan
 import GrepvineStorage
 import Testing
 
@@ -136,6 +138,24 @@ struct DocumentTests {
         count.prepareForCounting()
         let sizes = try Self.hits(count, fixture).suffix(3).map(\.matchingLines)
         #expect(sizes == Self.plans.map { _ in 2 * keys[2]!.count })
+    }
+
+    @Test("a path reads the values of the real serializers, plain and compressed")
+    func realValues() throws {
+        let file = URL(filePath: #filePath).deletingLastPathComponent()
+            .appending(path: "../DistCoreTests/Documents/serialized-values.txt")
+        let rows = try String(contentsOf: file, encoding: .utf8).split(separator: "\n")
+        try #require(rows.count > 40)
+        var query = GrepQuery("")
+        query.filter.jsonPath = "$.*"
+        for row in rows.map({ $0.split(separator: "\t") }) where "{[".contains(row[2].prefix(1)) {
+            let digits = row[1].compactMap(\.hexDigitValue)
+            let value: [UInt8] = stride(from: 0, to: digits.count, by: 2).map { UInt8(16 * digits[$0] + digits[$0 + 1]) }
+            for stored in [value, ValueEncoding.zlib.encode(value)] {
+                let lines = try Self.hits(query, Self.fixture(of: stored)).flatMap(\.lines)
+                #expect(lines.map(\.bytes) == [Array(row[2].utf8)], "\(row[0])")
+            }
+        }
     }
 
     @Test("the index finds a member of a document within a string")

@@ -52,14 +52,6 @@ package struct DecodedValue {
         if !serializers.isEmpty { addTranscodedLayer(columns) }
     }
 
-    /// Returns the one JSON text that some bytes stand for, or nil if there is none. `limit` bounds
-    /// the bytes that decoding produces.
-    package static func document(in bytes: UnsafeRawBufferPointer, limit: Int) -> [UInt8]? {
-        if unsafe JSONText.isValid(bytes) { return unsafe DecodedText(copying: bytes).bytes }
-        guard unsafe ValueForms(of: bytes) == .encoded else { return nil }
-        return unsafe DecodedValue(bytes, limit: limit).document
-    }
-
     /// The document of a string, or of an element's first column; nil if there is none.
     package var document: [UInt8]? {
         unsafe content?.withUnsafeBytes(JSONText.isValid) == true ? content : nil

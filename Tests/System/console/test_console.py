@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import pytest
 
-from harness import Connection, Node, call, wait_until
+from harness import ROOT, Connection, Node, call, wait_until
 
 from . import expect
 
@@ -206,6 +206,17 @@ def test_every_kind_of_document_opens_at_its_match(nodes, console):
                         ("key=long&line=-1&from=1e99&context=x", "Lines 1–500")]:
         page.goto(f"{nodes[0].url}/ui/?{query}")
         shows(page, "main", text, f"the address ?{query} is harmless")
+
+
+def test_a_pickled_django_user_is_shown_as_a_tree(nodes, console):
+    samples = (ROOT / "Tests/DistCoreTests/Documents/serialized-values.txt").read_text()
+    user = bytes.fromhex(re.search(r"^pickle Django\t(\w+)", samples, re.M)[1])
+    store(nodes[0], {"django:user": user})
+    page = OPEN
+    page.goto(f"{nodes[0].url}/ui/?key=django:user&q=ada@&quorum=true")
+    shows(page, "code.json", '"email": "ada@example.org"', "the members are indented")
+    shows(page, "code.json mark", ["ada@"], "the match is marked")
+    shows(page, ".facts", "pickle", "the serializer is named")
 
 
 def test_html_is_shown_as_text(nodes, console):
