@@ -11,7 +11,7 @@ CORPUS ?= corpus
 # benchmarks that compare two builds.
 OLD ?=
 # `make fuzz`: the targets, the time for each, and how many run at once.
-FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns decoders c
+FUZZ_TARGETS ?= resp commands rpc http cursors gossip restore patterns decoders serializers c
 FUZZ_SECONDS ?= 600
 FUZZ_JOBS ?= 1
 # Installation prefix for `make install`.

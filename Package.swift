@@ -191,7 +191,9 @@ let package = Package(
             providers: [.brew(["msgpack"])]),
         .target(name: "CMsgpack", dependencies: ["CMsgpackLibrary"], path: "Sources/CMsgpack"),
         // Tests mirror Sources.
-        tests("DistCore", ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"]),
+        tests(
+            "DistCore", ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"],
+            exclude: ["Documents/serialized-values.txt"]),
         tests("DataTypes", ["GrepvineDataTypes", "GrepvineDistCore"]),
         tests("Gossip", ["GrepvineGossip", "GrepvineDistCore"]),
         tests("Search", ["GrepvineSearch", "GrepvineDistCore", "GrepvineDocuments"]),

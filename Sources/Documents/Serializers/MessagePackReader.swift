@@ -6,7 +6,7 @@ struct MessagePackReader: ValueGraphReader {
     /// The prefix that `ActiveSupport::MessagePack` writes.
     private static let railsSignature: [UInt8] = [0xcc, 0x80]
     private static let timestampType: Int8 = -1
-    /// The evidence of one byte of text. Any scalar counts as 1, and a name as two more bytes.
+    /// The evidence of one byte of text. Any scalar counts as 1, and a name as three more bytes.
     private static let textEvidence = 12
     private static let minEvidence = 3 * textEvidence
 
@@ -93,7 +93,7 @@ struct MessagePackReader: ValueGraphReader {
         if sample.contains(where: { $0 == "\u{fffd}" || ($0 < " " && $0 != "\n") }) {
             evidence = max(evidence, 0) - Self.textEvidence
         } else if !bytes.isEmpty {
-            evidence += Self.textEvidence * (bytes.count + (isKey ? 2 : 0))
+            evidence += Self.textEvidence * (bytes.count + (isKey ? 3 : 0))
         }
         return .string(bytes)
     }

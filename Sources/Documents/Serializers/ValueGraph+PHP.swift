@@ -7,7 +7,7 @@ extension ValueGraph {
         return isList ? .array(positions.map { items[2 * $0 + 1] }) : .map(items)
     }
 
-    /// Returns the properties of an object, without the prefix `\0*\0` or `\0Class\0` of their names.
+    /// Returns an object's properties, without the prefix `\0*\0` or `\0Class\0` of their names.
     mutating func phpObject(_ items: [ID], className: ArraySlice<UInt8>) throws(TranscodingError)
         -> Value
     {
@@ -22,7 +22,7 @@ extension ValueGraph {
         return .map(items)
     }
 
-    /// Returns the cached value if `root` is Symfony's array of one member, whose key is the expiry.
+    /// Returns the cached value if `root` is Symfony's array of one member, keyed by the expiry.
     func removingSymfonyWrapper(from root: ID) -> ID {
         let items = self[root].items
         guard self[root].kind == .map, items.count == 2 else { return root }

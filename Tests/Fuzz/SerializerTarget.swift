@@ -1,0 +1,46 @@
+import Glibc
+import GrepvineDocuments
+import GrepvineJSON
+
+/// Transcodes the first part. A document must be one line of valid JSON within the limit.
+enum SerializerTarget: FuzzTarget {
+    static func run(_ input: FuzzInput) {
+        let limit = input.has(1) ? 32 : 1 << 16
+        let result = input[0].withUnsafeBytes { Serializer.transcode($0, limit: limit) }
+        guard case .document(let json, _) = result else { return }
+        precondition(json.count <= limit && !json.contains(10), "not one line within the limit")
+        precondition(String(validating: json, as: UTF8.self) != nil, "invalid UTF-8")
+        var tokenizer = JSONTokenizer(json, maxDepth: 256)
+        do {
+            try skipValue(&tokenizer)
+            try tokenizer.finish()
+        } catch {
+            fatalError("invalid JSON: \(error)")
+        }
+    }
+
+    private static func skipValue(_ tokenizer: inout JSONTokenizer) throws {
+        switch try tokenizer.nextValue() {
+        case .array: while try tokenizer.nextElement() { try skipValue(&tokenizer) }
+        case .object: while try tokenizer.nextMember() { try skipValue(&tokenizer) }
+        default: break
+        }
+    }
+
+    /// The fixtures of the unit tests, which the real serialisers wrote.
+    static var seeds: [[UInt8]] {
+        let tests = #filePath.split(separator: "/").dropLast(2).joined(separator: "/")
+        let path = "/\(tests)/DistCoreTests/Documents/serialized-values.txt"
+        guard let file = fopen(path, "r") else { fatalError("cannot read \(path)") }
+        defer { fclose(file) }
+        var bytes: [UInt8] = []
+        while let byte = UInt8(exactly: fgetc(file)) { bytes.append(byte) }
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map { line in
+            FuzzInput.seed(0, [[UInt8](hex: String(line.split(separator: "\t")[1]))])
+        }
+    }
+
+    static let dictionary =
+        #"msgpack: json: md5:_ R:1; r:1; C:1:"A":0:{} @compressed __dict__ DateTime"#.words
+        + [#"{"ct": 1}|"#]
+}
