@@ -40,7 +40,9 @@ package struct TrigramIndexTask: Sendable {
                 guard let original = decompressor.original(of: record, segment.dictionaries)
                 else { return corruption }
                 let forms = original.valueForms
-                if !record.holdsElements, forms != .encoded, JSONFilter.resemblesJSON(original.value) {
+                if !record.holdsElements, forms != .encoded,
+                    JSONFilter.resemblesJSON(original.value)
+                {
                     documents.insert(offset / unit)
                 }
                 builder.add(

@@ -28,7 +28,9 @@ package struct LineMatcher: Sendable {
 
     package init(_ query: GrepQuery, maxHitBytes: Int = .max) throws(PatternError) {
         (self.query, self.maxHitBytes) = (query, maxHitBytes)
-        if let path = query.filter.jsonPath { jsonFilter = try JSONFilter(path, isRaw: query.target == .rawValues) }
+        if let path = query.filter.jsonPath {
+            jsonFilter = try JSONFilter(path, isRaw: query.target == .rawValues)
+        }
         finder = try LineFinder(query)
         conditions = try Self.compileConditions(of: query)
         hasFilter = query.filter.examinesContent

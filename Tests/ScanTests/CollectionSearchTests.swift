@@ -212,7 +212,9 @@ struct CollectionSearchTests {
         }
     }
 
-    @Test("conditions select elements, and a job only collections of which they select all", arguments: ["list", "set", "zset", "stream"], [1, 60])
+    @Test(
+        "conditions select elements, and a job only collections of which they select all",
+        arguments: ["list", "set", "zset", "stream"], [1, 60])
     func wholeKeys(_ type: String, count: Int) throws {
         let errors = (0..<count).map { #"{"text":"ERROR \#($0)"}"# }
         let fixture = Self.fixture(

@@ -99,7 +99,8 @@ struct DecodingTests {
         ])
     func escapes(_ row: [String]) throws {
         let value = Array(row[0].utf8)
-        let lines = try Self.hit(row[1], in: value) { $0.options.decodesMatches = true }?.lines ?? []
+        let lines =
+            try Self.hit(row[1], in: value) { $0.options.decodesMatches = true }?.lines ?? []
         #expect(lines.map { String(decoding: $0.bytes, as: UTF8.self) } == Array(row[2...]))
         let inverse = try Self.hit(row[1], in: value) { $0.options.inverted = true }
         #expect((inverse == nil) != lines.isEmpty)

@@ -23,12 +23,19 @@ struct DocumentTests {
             let (first, second) = (Array("id".utf8), Array("plan".utf8))
             let parts: [[[UInt8]]] = [
                 [[0x82, 0xa2], first, [id, 0xa4], second, [0xa0 + size], text],
-                [[0x80, 4, 0x7d, 0x28, 0x8c, 2], first, [0x4b, id, 0x8c, 4], second, [0x8c, size], text, [0x75, 0x2e]],
-                [[4, 8, 0x7b, 7, 0x3a, 7], first, [0x69, id + 5, 0x3a, 9], second, [0x22, size + 5], text],
+                [
+                    [0x80, 4, 0x7d, 0x28, 0x8c, 2], first, [0x4b, id, 0x8c, 4], second,
+                    [0x8c, size], text, [0x75, 0x2e],
+                ],
+                [
+                    [4, 8, 0x7b, 7, 0x3a, 7], first, [0x69, id + 5, 0x3a, 9], second,
+                    [0x22, size + 5], text,
+                ],
             ]
             let texts = [json, json.replacing("p", with: #"\u0070"#), php]
             let plain = parts.map { Array($0.joined()) } + texts.map { Array($0.utf8) }
-            return plain + plain.map(ValueEncoding.rails.encode) + plain.map(ValueEncoding.base64OfZlib.encode)
+            return plain + plain.map(ValueEncoding.rails.encode)
+                + plain.map(ValueEncoding.base64OfZlib.encode)
         }
 
         /// Commands without their key, each of which stores the record in a collection.
@@ -37,7 +44,8 @@ struct DocumentTests {
             let padding = (0..<60).map { "padding \($0)" }
             return [
                 ["HSET"] + fields, ["HSET"] + fields + padding, ["XADD", "1-0"] + fields,
-                ["RPUSH", json], ["SADD", php], ["ZADD", "1", ValueEncoding.base64OfZlib.string(php)],
+                ["RPUSH", json], ["SADD", php],
+                ["ZADD", "1", ValueEncoding.base64OfZlib.string(php)],
             ]
         }
     }
@@ -60,7 +68,9 @@ struct DocumentTests {
                 return key
             }
             for value in account.strings { fixture.set(Key(nextKey()), value) }
-            for words in account.commands { _ = client.complete([words[0], nextKey()] + words[1...]) }
+            for words in account.commands {
+                _ = client.complete([words[0], nextKey()] + words[1...])
+            }
         }
         for text in otherValues {
             fixture.set(Key("x\(text)"), Array(text.utf8))
@@ -68,14 +78,18 @@ struct DocumentTests {
             _ = client.complete(["RPUSH", "xl\(text)", text])
         }
         for segment in client.test.node.store.snapshot() {
-            segment.forEachRecord { fixture.store.merge($0, hash: fixture.store.hash(of: $0)) == .accepted }
+            segment.forEachRecord {
+                fixture.store.merge($0, hash: fixture.store.hash(of: $0)) == .accepted
+            }
         }
         fixture.indexEverySegment(blockSize: 512)
         return (fixture, keys)
     }
 
     private static func condition(depth: Int, _ random: inout SeededGenerator) -> Condition {
-        let (id, plan) = (UInt8.random(in: 1...13, using: &random), plans.randomElement(using: &random)!)
+        let (id, plan) = (
+            UInt8.random(in: 1...13, using: &random), plans.randomElement(using: &random)!
+        )
         switch Int.random(in: 0..<(depth == 0 ? 5 : 9), using: &random) {
         case 0: return ("$.id == \(id)", { $0.id == id })
         case 1: return ("$.id > \(id)", { $0.id > id })
@@ -83,7 +97,9 @@ struct DocumentTests {
         case 3: return ("$.plan != '\(plan)'", { $0.plan != plan })
         case 4: return ("$.absent", { _ in false })
         case let kind:
-            let (a, b) = (condition(depth: depth - 1, &random), condition(depth: depth - 1, &random))
+            let (a, b) = (
+                condition(depth: depth - 1, &random), condition(depth: depth - 1, &random)
+            )
             if kind < 7 { return ("(\(a.path) && \(b.path))", { a.holds($0) && b.holds($0) }) }
             return ("(\(a.path) || \(b.path))", { a.holds($0) || b.holds($0) })
         }
@@ -98,11 +114,16 @@ struct DocumentTests {
         return hits
     }
 
-    private static func keys(where path: String, _ fixture: SearchFixture) throws -> (selected: [Key], untested: Int) {
+    private static func keys(where path: String, _ fixture: SearchFixture) throws -> (
+        selected: [Key], untested: Int
+    ) {
         var query = GrepQuery("")
         query.filter.jsonPath = path
         let hits = try hits(GrepJob(query, .delete).searchQuery, fixture)
-        return (hits.filter { $0.matchingLines > 0 }.map(\.key), hits.count { $0.encodings.contains(.untested) })
+        return (
+            hits.filter { $0.matchingLines > 0 }.map(\.key),
+            hits.count { $0.encodings.contains(.untested) }
+        )
     }
 
     private static func fixture(of value: [UInt8]) -> SearchFixture {
@@ -118,8 +139,11 @@ struct DocumentTests {
         let (fixture, keys) = Self.fixture()
         for _ in 0..<12 {
             let path = Self.condition(depth: 2, &random).path
-            let (yes, no) = try (Self.keys(where: path, fixture), Self.keys(where: "!(\(path))", fixture))
-            #expect((yes.selected + no.selected).sorted() == keys.values.joined().sorted(), "\(path)")
+            let (yes, no) = try (
+                Self.keys(where: path, fixture), Self.keys(where: "!(\(path))", fixture)
+            )
+            #expect(
+                (yes.selected + no.selected).sorted() == keys.values.joined().sorted(), "\(path)")
             #expect(yes.untested == 3 * Self.otherValues.count && no.untested == yes.untested)
         }
     }
@@ -150,7 +174,9 @@ struct DocumentTests {
         query.filter.jsonPath = "$.*"
         for row in rows.map({ $0.split(separator: "\t") }) where "{[".contains(row[2].prefix(1)) {
             let digits = row[1].compactMap(\.hexDigitValue)
-            let value: [UInt8] = stride(from: 0, to: digits.count, by: 2).map { UInt8(16 * digits[$0] + digits[$0 + 1]) }
+            let value: [UInt8] = stride(from: 0, to: digits.count, by: 2).map {
+                UInt8(16 * digits[$0] + digits[$0 + 1])
+            }
             for stored in [value, ValueEncoding.zlib.encode(value)] {
                 let lines = try Self.hits(query, Self.fixture(of: stored)).flatMap(\.lines)
                 #expect(lines.map(\.bytes) == [Array(row[2].utf8)], "\(row[0])")
@@ -162,15 +188,20 @@ struct DocumentTests {
     func embedded() throws {
         let account = Account(id: 7, plan: "pro")
         let texts = [account.json, account.php].map { $0.replacing("\"", with: "\\\"") }
-        let runs = account.strings.prefix(6).map { String(decoding: ValueEncoding.base64OfZlib.encode($0), as: UTF8.self) }
+        let runs = account.strings.prefix(6).map {
+            String(decoding: ValueEncoding.base64OfZlib.encode($0), as: UTF8.self)
+        }
         for text in texts + runs {
             let fixture = Self.fixture(of: Array(#"{"body":"\#(text)"}"#.utf8))
-            #expect(try Self.keys(where: "$.body.plan == 'pro'", fixture).selected == ["k"], "\(text)")
+            #expect(
+                try Self.keys(where: "$.body.plan == 'pro'", fixture).selected == ["k"], "\(text)")
             #expect(try Self.keys(where: "$.plan", fixture).selected == [])
         }
     }
 
-    @Test("a serialized value matches as JSON and as stored, and -v selects it for neither", arguments: [#""id":7"#, "i:7;"])
+    @Test(
+        "a serialized value matches as JSON and as stored, and -v selects it for neither",
+        arguments: [#""id":7"#, "i:7;"])
     func layers(_ pattern: String) throws {
         let fixture = Self.fixture(of: Array(Account(id: 7, plan: "p\nro").php.utf8))
         var query = GrepQuery(pattern)
@@ -185,7 +216,10 @@ struct DocumentTests {
             [#"{"to":"zo\u00eb.m@x"}"#, #"zo\u00eb.m@x"#, "zoë.m@x"],
             [#"{"log":"{\"to\":\"zo\\u00eb@x\"}"}"#, #"zo\\u00eb@x"#, "zoë@x"],
             [#"["to\nada@x","C:\\new@x"]"#, "ada@x new@x", "ada@x new@x"],
-            ["[\n\"\\u00eb@x\",\n\"b@x\",\n\"c\\u0040x\"]", #"\u00eb@x b@x c\u0040x"#, "ë@x b@x c@x"],
+            [
+                "[\n\"\\u00eb@x\",\n\"b@x\",\n\"c\\u0040x\"]", #"\u00eb@x b@x c\u0040x"#,
+                "ë@x b@x c@x",
+            ],
             [
                 "[\n\"\\\"a@x\",\"d3JpdGUgdG8gYkB4IG9yIGNAeCB0b2RheQ==\",\"d@x\"]",
                 "a@x d3JpdGUgdG8gYkB4IG9yIGNAeCB0b2RheQ== d@x", "a@x b@x c@x d@x",
@@ -198,7 +232,9 @@ struct DocumentTests {
             query.options.decodesMatches = isDecoded
             let lines = try Self.hits(query, Self.fixture(of: value)).flatMap(\.lines)
             let matches = lines.flatMap { line in line.matches.map { line.bytes[$0] } }
-            #expect(String(decoding: Array(matches.joined(separator: [32])), as: UTF8.self) == row[isDecoded ? 2 : 1])
+            #expect(
+                String(decoding: Array(matches.joined(separator: [32])), as: UTF8.self)
+                    == row[isDecoded ? 2 : 1])
             #expect(isDecoded || lines.allSatisfy { value[$0.offset...].starts(with: $0.bytes) })
         }
     }

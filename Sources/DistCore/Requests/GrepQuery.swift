@@ -357,7 +357,7 @@ public struct GrepSummary: Hashable, Sendable {
     /// not be searched in full. `GrepQuery.Target.unreadableValues` lists them.
     public var unreadableValues = 0
     /// The number of keys in this page's range with a value or an element that the patterns select,
-    /// but that `GrepFilter.jsonPath` could not test, such as plain text. These values match neither
+    /// but that `GrepFilter.jsonPath` could not test, such as plain text. They match neither
     /// a condition nor its negation, and do not make the result incomplete.
     public var untestedValues = 0
     /// The result of a query with a `grouping`: the largest count first, or the earliest interval.

@@ -21,7 +21,8 @@ struct HitCounter {
     init(_ query: GrepQuery, seed: UInt64) throws(PatternError) {
         table = CountTable(seed: seed)
         switch query.grouping {
-        case .jsonPath(let path): extractor = try JSONExtractor(path, isRaw: query.target == .rawValues)
+        case .jsonPath(let path):
+            extractor = try JSONExtractor(path, isRaw: query.target == .rawValues)
         case .prefix: prefixLength = query.keyPrefix.count
         case .interval(let length): interval = max(1, length.wholeMilliseconds)
         case .total, .match, nil: break
@@ -71,7 +72,9 @@ struct HitCounter {
 
     /// Counts the JSON values in a hash or in a selected element, which may have no document.
     mutating func add(document: [UInt8]?, isFields: Bool) {
-        if document?.withUnsafeBytes({ extract(from: $0, isFields: isFields) }) != true { table[.ungrouped] += 1 }
+        if document?.withUnsafeBytes({ extract(from: $0, isFields: isFields) }) != true {
+            table[.ungrouped] += 1
+        }
     }
 
     /// Empties the table into a hit of `record`. Each line has a group's name, and its count as the
@@ -97,7 +100,9 @@ struct HitCounter {
         return DecodedValue(document).content?.withUnsafeBytes { extract(from: $0) } ?? false
     }
 
-    private mutating func extract(from text: UnsafeRawBufferPointer, isFields: Bool = false) -> Bool? {
+    private mutating func extract(from text: UnsafeRawBufferPointer, isFields: Bool = false)
+        -> Bool?
+    {
         extractor?.forEachValue(in: text, isFields: isFields) { table.add($0, 1) }
     }
 }

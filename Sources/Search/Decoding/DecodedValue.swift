@@ -94,7 +94,8 @@ package struct DecodedValue {
     package func appendEmbeddedDocuments(to lines: inout [UInt8]) -> Bool {
         unsafe content?.withUnsafeBytes {
             unsafe JSONFilter.resemblesJSON($0)
-                && (ValueForms(of: $0) != .encoded || EmbeddedDocuments.appendAll(in: $0, to: &lines))
+                && (ValueForms(of: $0) != .encoded
+                    || EmbeddedDocuments.appendAll(in: $0, to: &lines))
         } ?? false
     }
 

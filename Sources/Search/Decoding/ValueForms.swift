@@ -69,7 +69,7 @@ package enum ValueForms: UInt8, Sendable {
         return false
     }
 
-    /// Returns whether an escape follows a length, as in `s:4:\"name\"`, which is the output of PHP's
+    /// Returns whether an escape follows a length, as in `s:4:\"name\"`, the output of PHP's
     /// `serialize` within a JSON string.
     @inline(__always)
     private static func followsPHPLength(_ index: Int, in bytes: UnsafeRawBufferPointer) -> Bool {

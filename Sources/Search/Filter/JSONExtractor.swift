@@ -20,7 +20,8 @@ package struct JSONExtractor: Sendable {
     /// Calls `body` for each value, in no particular order, and returns whether there is one.
     /// Returns nil, without any call, if the JSON is invalid or a limit is reached.
     package mutating func forEachValue(
-        in document: UnsafeRawBufferPointer, isFields: Bool = false, _ body: (UnsafeRawBufferPointer) -> Void
+        in document: UnsafeRawBufferPointer, isFields: Bool = false,
+        _ body: (UnsafeRawBufferPointer) -> Void
     ) -> Bool? {
         guard hasFastPath else { return unsafe evaluate(document, isFields, body) }
         var last: JSONNode?
@@ -45,7 +46,8 @@ package struct JSONExtractor: Sendable {
 
     @inline(never)
     private mutating func evaluate(
-        _ document: UnsafeRawBufferPointer, _ isFields: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+        _ document: UnsafeRawBufferPointer, _ isFields: Bool,
+        _ body: (UnsafeRawBufferPointer) -> Void
     ) -> Bool? {
         let evaluator = unsafe JSONEvaluator(document, entering: scope, isFields: isFields)
         return evaluator?.forEachNode(of: query) { unsafe $0.withText(buffer: &buffer, body) }

@@ -212,7 +212,7 @@ def test_a_pickled_django_user_is_shown_as_a_tree(nodes, console):
     samples = (ROOT / "Tests/DistCoreTests/Documents/serialized-values.txt").read_text()
     user = bytes.fromhex(re.search(r"^pickle Django\t(\w+)", samples, re.M)[1])
     store(nodes[0], {"django:user": user})
-    page = OPEN
+    page = console(nodes[0])
     page.goto(f"{nodes[0].url}/ui/?key=django:user&q=ada@&quorum=true")
     shows(page, "code.json", '"email": "ada@example.org"', "the members are indented")
     shows(page, "code.json mark", ["ada@"], "the match is marked")
