@@ -98,7 +98,9 @@ let package = Package(
         library(
             "Documents", safe: true, ["GrepvineDistCore", "GrepvineJSON", "CMsgpack", "CVectors"],
             with: inlining),
-        library("DataTypes", safe: true, ["GrepvineDistCore"], with: inlining),
+        library(
+            "DataTypes", safe: true, ["GrepvineDistCore", "GrepvineJSON", "GrepvineDocuments"],
+            with: inlining),
         library("Gossip", safe: true, ["GrepvineDistCore"]),
         library("Compression", ["CCompression", "CZlib"]),
         library(

@@ -1,4 +1,5 @@
 package import GrepvineDistCore
+package import GrepvineDocuments
 
 /// Executes an atomic command on the value of its key.
 extension AtomicCommand {
@@ -19,16 +20,23 @@ extension AtomicCommand {
         /// The version of the value or its tombstone. It is `.zero` if the key has no record, and
         /// nil if the value was modified after it was read.
         package var version: Version?
+        /// The command's key and the prefix rules, which only the JSON commands obey.
+        var key: [UInt8] = []
+        let rules: PrefixRules
+        /// The type that compiles paths. The JSON commands require it.
+        let pathType: (any JSONLocator.Type)?
 
         package init(
             now: WallTime, microseconds: Int64 = 0, maxValueSize: Int, version: Version? = nil,
-            maxReplySize: Int = CommandReply.maxSize
+            maxReplySize: Int = CommandReply.maxSize, rules: PrefixRules = PrefixRules(),
+            pathType: (any JSONLocator.Type)? = nil
         ) {
             self.now = now
             self.microseconds = microseconds
             self.maxValueSize = maxValueSize
             self.version = version
             self.maxReplySize = maxReplySize
+            (self.rules, self.pathType) = (rules, pathType)
         }
     }
 
@@ -41,6 +49,7 @@ extension AtomicCommand {
         stringCommands + bitmapCommands + expiryCommands + hashCommands + hashFieldCommands
         + hashExpireCommands + listCommands + setCommands + sortedSetCommands
         + streamCommands + consumerGroupCommands + geoCommands + hyperLogLogCommands + dumpCommands
+        + JSONCommands.singleKey
 
     private static let handlers: [String: Handler] = Dictionary(
         uniqueKeysWithValues: commands.map { ($0.name, $0.handler) } + [

@@ -5,7 +5,7 @@ extension AtomicCommand {
     package enum Cost {
         /// The command copies its string, and pads it to at least this many bytes.
         case rewrite(minSize: Int)
-        /// The command may search all chunks of a list.
+        /// The command may search all chunks of a list, or a whole document.
         case search
     }
 
@@ -25,6 +25,7 @@ extension AtomicCommand {
                     String(decoding: arguments[$0], as: UTF8.self).lowercased())
             }
             return .rewrite(minSize: writes.map { offset(at: $0 + 2) / 8 }.max() ?? 0)
+        case "j" where name.hasPrefix("json."): return mayWrite ? .rewrite(minSize: 0) : .search
         case "l" where name == "lrem" || name == "linsert" || name == "lpos": return .search
         default: return nil
         }

@@ -17,6 +17,7 @@ extension AtomicCommand {
         "persist", "lpop", "rpop", "lrem", "ltrim", "hdel", "hgetdel", "hpersist", "srem", "spop",
         "zrem", "zpopmin", "zpopmax", "zremrangebyrank", "zremrangebyscore", "zremrangebylex",
         "xdel", "xtrim", "xack", reservedSystemWriteName, Mutation.deleteName, Mutation.expireName,
+        "json.del",
     ]
 
     /// The growth of each command that has a definition and may write.

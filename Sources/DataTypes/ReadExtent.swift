@@ -32,7 +32,7 @@ package enum ReadExtent: Hashable, Sendable {
     package init?(of command: AtomicCommand) {
         switch command.name {
         case "smembers", "hgetall", "hkeys", "hvals", "dump", "get", "mget", "getex", "getdel",
-            "getset":
+            "getset", "json.get", "json.mget":
             self = .all
         case "lrange", "zrevrange", "zrange", "zrangebyscore", "zrevrangebyscore", "zrangebylex",
             "zrevrangebylex":

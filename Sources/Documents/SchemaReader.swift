@@ -42,6 +42,22 @@ struct SchemaReader {
         do { try tokenizer.finish() } catch { throw SchemaViolation(error) }
     }
 
+    /// The position at which the next value starts.
+    var valueStart: Int {
+        var position = offset
+        while position < bytes.count, bytes[position].isJSONWhitespace { position += 1 }
+        return position
+    }
+
+    var isAtObject: Bool { bytes[valueStart...].first == UInt8(ascii: "{") }
+
+    /// Skips the next value and returns its position.
+    mutating func readValue() throws(SchemaViolation) -> Range<Int> {
+        let start = valueStart
+        try skipValue()
+        return start..<offset
+    }
+
     /// Reads the next value and checks only its syntax.
     mutating func skipValue() throws(SchemaViolation) {
         switch try nextValue() {

@@ -1,18 +1,20 @@
 import GrepvineJSON
 
-/// The reason why a schema rejected a document, or why a text is not a supported schema.
+/// The reason why a document or an edit was rejected, or why a text is not a supported schema.
 package struct SchemaViolation: Error, Hashable, Sendable {
-    enum Kind: String {
+    package enum Kind: String, Sendable {
         case invalidJSON = "invalid-json"
         case schema = "schema-violation"
+        /// A path, an edit or its result exceeds a limit.
+        case tooLarge = "too-large"
     }
 
-    private let kind: Kind
+    package let kind: Kind
     private let problem: String
     /// A JSON Pointer (RFC 6901) to the value; empty for the whole text.
     private var path = ""
 
-    /// A stable name for clients: `invalid-json` or `schema-violation`.
+    /// A stable name for clients, such as `invalid-json`.
     package var code: String { kind.rawValue }
     /// The position and the problem, such as `/user/age: the number is below 0 (minimum)`.
     package var reason: String { path.isEmpty ? problem : "\(path): \(problem)" }

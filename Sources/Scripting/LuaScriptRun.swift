@@ -137,6 +137,7 @@ final class LuaScriptRun {
         case .status(let text): push(text, named: "ok", state)
         case .error(let text): push(text, named: "err", state)
         case .double(let number): push(Array(number.shortestText.utf8), state)
+        case .byProtocol(let resp2, let resp3): push(usesRESP3 ? resp3 : resp2, state)
         case .streams(let replies):
             push(
                 .array(

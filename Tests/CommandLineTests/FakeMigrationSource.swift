@@ -98,7 +98,8 @@ final class FakeMigrationSource: Sendable {
         case "TYPE": return Array("+\(item?.type ?? "none")\r\n".utf8)
         case "MEMORY": return Array(":\(item?.payload?.count ?? 0)\r\n".utf8)
         case "PEXPIRETIME": return Array(":\(item?.expiry ?? -2)\r\n".utf8)
-        case "DUMP": return item?.payload.map { Self.bulk($0) } ?? Array("$-1\r\n".utf8)
+        case item?.type == "ReJSON-RL" ? "JSON.GET" : "DUMP":
+            return item?.payload.map { Self.bulk($0) } ?? Array("$-1\r\n".utf8)
         case "AUTH": return Array("+OK\r\n".utf8)
         default: return Array("-ERR unknown command\r\n".utf8)
         }

@@ -57,6 +57,17 @@ struct MigrationTests {
         #expect(try await entry("@db3/h")?.contentType == .hash)
     }
 
+    @Test("a document of RedisJSON becomes a JSON string with the same expiry")
+    func json() async throws {
+        let item = Item("j").with {
+            ($0.type, $0.payload, $0.expiry) = ("ReJSON-RL", Array("[1]".utf8), 4_000_000_000_123)
+        }
+        #expect(try await copy(FakeMigrationSource([item])).code == .success)
+        let copied = try #require(try await entry("j"))
+        #expect(copied.text == "[1]" && copied.contentType == .json)
+        #expect(copied.expiry?.milliseconds == item.expiry)
+    }
+
     @Test("each key that cannot be copied is named with its type", arguments: [false, true])
     func rejections(isDryRun: Bool) async throws {
         let source = FakeMigrationSource([

@@ -81,6 +81,7 @@ struct AdminCommandTests {
         let client = TestRedisClient(TestNode())
         #expect(try client.value("ACL WHOAMI").text == "default")
         #expect(try client.value("ACL CAT hyperloglog").elements?.count == 3)
+        #expect(try client.value("ACL CAT json").elements?.count == 6)
         #expect(try client.value("ACL USERS").elements?.map(\.text) == ["default"])
         #expect(try client.value("MODULE LIST").elements?.isEmpty == true)
     }

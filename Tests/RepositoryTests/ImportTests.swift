@@ -17,7 +17,7 @@ enum ImportGraph {
 
     static let allowed: [String: Set<String>] = [
         "DistCore": [],
-        "DataTypes": core,
+        "DataTypes": json.union(["GrepvineDocuments"]),
         "Gossip": core,
         "JSON": core,
         "Documents": json.union(["CMsgpack", "CVectors"]),

@@ -33,7 +33,7 @@ struct JSONQueryTests {
         let text = Array(
             #"{"n":[5,6, 7 ,8],"o":[{"k":1,"t":"é"},{"t":"\u00e9","k":1.0},{"k":2}],"s":"[1]"}"#
                 .utf8)
-        let ranges = try text.withUnsafeBytes(JSONQuery(path).ranges)
+        let ranges = try text.withUnsafeBytes { try JSONQuery(path).ranges(in: $0) }
         let values = ranges?.map { String(decoding: text[$0], as: UTF8.self) }
         #expect(values?.joined(separator: " ") == expected)
     }

@@ -103,6 +103,7 @@ extension AtomicCommand.Context {
     /// Returns the context for a command on `key`.
     package func on(_ key: Key) -> Self {
         var context = self
+        context.key = key.bytes
         context.allowsChunks = Self.allowsChunks(key)
         context.isSystemRecord = InternalKey.isSystemRecord(key.bytes)
         if context.isSystemRecord { context.maxValueSize = SystemRecordRequest.maxValueSize }

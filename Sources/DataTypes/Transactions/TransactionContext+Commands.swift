@@ -77,7 +77,7 @@ extension TransactionContext {
     package static let commands: [MultiKeyCommand] =
         keyCommands + listCommands + setCommands + sortedSetCommands + streamCommands
         + geoCommands + hyperLogLogCommands + stringCommands + sortingCommands + bitmapCommands
-        + objectCommands
+        + objectCommands + JSONCommands.multiKey
 
     /// The versions of commands such as DEL that are used only inside a transaction or script. Sent
     /// on their own, these commands have handlers in the front end.

@@ -14,7 +14,7 @@ package struct CommandCategories: OptionSet, Hashable, Sendable {
     package static let names = [
         "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
         "hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous",
-        "connection", "transaction", "scripting",
+        "connection", "transaction", "scripting", "json",
     ]
 
     package var names: [String] {
@@ -42,6 +42,7 @@ package struct CommandCategories: OptionSet, Hashable, Sendable {
     package static let connection = Self(rawValue: 1 << 18)
     package static let transaction = Self(rawValue: 1 << 19)
     package static let scripting = Self(rawValue: 1 << 20)
+    package static let json = Self(rawValue: 1 << 21)
 }
 
 /// The name and categories by which ACL rules refer to a command, a request or an HTTP route.
@@ -64,6 +65,10 @@ package struct CommandRule: Hashable, Sendable {
     package static let clusterSlots = Self("cluster|slots", .slow)
     package static let configGet = administrative("config|get")
     package static let configSet = administrative("config|set")
+
+    package static func json(_ name: String, _ access: CommandCategories) -> Self {
+        Self(name, [access, .json, .slow])
+    }
 
     /// Returns the rule of a command that only administrators may run.
     package static func administrative(_ name: String) -> Self {

@@ -35,6 +35,17 @@ package struct AtomicCommand: Hashable, Sendable {
     /// Whether the command can be part of a batch (`init(batching:if:)`).
     package var isBatchable: Bool {
         !isScript && !isNoOp && !isCollectionRead && !isCompute && name != "together"
+            && !hasComplexPath
+    }
+
+    /// Whether this is a JSON command that may read its document many times, as a filter, a union
+    /// or a descendant segment can. Like a script, it can be slow on a small value.
+    package var hasComplexPath: Bool {
+        guard name.utf8.first == UInt8(ascii: "j"), name.hasPrefix("json.") else { return false }
+        let text = arguments.dropFirst().prefix(name == "json.get" ? .max : 1).joined()
+        let dot = UInt8(ascii: ".")
+        return text.count > 64 || text.contains { "?,".utf8.contains($0) }
+            || zip(text, text.dropFirst()).contains { $0 == (dot, dot) }
     }
 
     /// Whether the command is a Lua script, which needs an interpreter: `eval TEXT ARGUMENT…`.

@@ -18,6 +18,8 @@ package enum CommandReply: Hashable, Sendable {
     /// An unordered set of elements.
     case set([CommandReply])
     case double(Double)
+    /// A reply whose content depends on the version of the protocol, as for JSON.NUMINCRBY.
+    indirect case byProtocol(resp2: CommandReply, resp3: CommandReply)
     /// The command failed and changed nothing. The text starts with an error code such as `ERR`.
     case error(String)
 
@@ -27,6 +29,7 @@ package enum CommandReply: Hashable, Sendable {
         case .array(let replies), .map(let replies), .pairs(let replies), .streams(let replies),
             .set(let replies):
             replies
+        case .byProtocol(let resp2, let resp3): [resp2, resp3]
         default: []
         }
     }
@@ -36,7 +39,7 @@ package enum CommandReply: Hashable, Sendable {
         switch self {
         case .ok, .status, .null, .integer, .double: 0
         case .bytes(let bytes): bytes.count
-        case .array, .map, .pairs, .streams, .set: elements.reduce(0) { $0 + $1.size }
+        case .array, .map, .pairs, .streams, .set, .byProtocol: elements.reduce(0) { $0 + $1.size }
         case .error(let text): text.utf8.count
         }
     }

@@ -78,6 +78,9 @@ extension AtomicCommand {
         case "set": return Operation(.set, key, .readWrite)
         case "incrby", "delifeq":
             return Operation(CommandRule(name, [.write, .string, .fast]), key, .readWrite)
+        case "json.get": return Operation(.json(name, .read), key, .read)
+        case "json.set", "json.del", "json.merge", "json.numincrby":
+            return Operation(.json(name, .write), key, .readWrite)
         case ComputeCommand.inspectName: return Operation(.get, key, .read)
         case ComputeCommand.fillName, ComputeCommand.leaseName:
             return Operation(.set, key, .readWrite)

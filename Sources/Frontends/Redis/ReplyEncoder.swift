@@ -1,6 +1,7 @@
 import GrepvineDataTypes
 import GrepvineDistCore
 import GrepvineReplication
+import GrepvineSearch
 import GrepvineTransport
 
 /// Encodes the node's responses as RESP replies, in the format that each command requires.
@@ -82,7 +83,7 @@ struct ReplyEncoder {
             to: &value,
             AtomicCommand.Context(
                 now: now.wall, microseconds: now.instant.nanoseconds / 1000 % 1000,
-                maxValueSize: .max, maxReplySize: maxReplySize))
+                maxValueSize: .max, maxReplySize: maxReplySize, pathType: JSONQuery.self))
     }
 
     func append(
@@ -122,6 +123,8 @@ struct ReplyEncoder {
         case .bytes(let bytes): output.appendBulk(bytes)
         case .error(let text): output.appendError(text)
         case .double(let number): output.appendDouble(number, version)
+        case .byProtocol(let resp2, let resp3):
+            return append(version == .two ? resp2 : resp3, version, to: &output)
         case .array(let replies): output.appendArrayHeader(replies.count)
         case .map(let replies): output.appendMapHeader(replies.count / 2, version)
         case .set(let replies): output.appendSetHeader(replies.count, version)

@@ -1,13 +1,16 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineDocuments
 import GrepvineEngine
 import GrepvineReplication
+import GrepvineSearch
 import GrepvineTransport
 
 /// The handler of GET and HEAD for one key.
 struct KeyReadHandler: HTTPHandler {
     private let request: KeyRequest
     private var lines: LineRange?
+    private var path: JSONQuery?
     private var level = Consistency.quorum
     /// The state of a read with `decode`.
     private var decoding: DecodedRead?
@@ -28,6 +31,11 @@ struct KeyReadHandler: HTTPHandler {
         throws(HTTPProblem)
     {
         try call.authorize(Operation(.get, keys: [(request.key.bytes, .read)]), &node)
+        guard let text = call.text("path") else { return }
+        guard lines == nil else { throw .badRequest("path and lines exclude one another") }
+        do { path = try JSONQuery(text) } catch {
+            throw HTTPProblem(400, "bad-pattern", error.description)
+        }
     }
 
     mutating func endBody(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -90,7 +98,7 @@ struct KeyReadHandler: HTTPHandler {
         try send(entry, headers + request.finish(.hit, &node), &call, &output)
     }
 
-    /// Responds with the requested lines of the value, or with the requested bytes of those.
+    /// Responds with the requested lines or path of the value, or with a byte range of those.
     private func send(
         _ entry: Entry, _ headers: [HTTPHeader], _ call: inout HTTPCall, _ output: inout IOBuffer
     ) throws(HTTPProblem) {
@@ -101,6 +109,7 @@ struct KeyReadHandler: HTTPHandler {
             headers.append(HTTPHeader("grepvine-encodings", encodings.description))
             if encodings.isUnreadable { headers.append(HTTPHeader("grepvine-unreadable", "true")) }
         }
+        if let path { (body, type) = (try Self.select(path, in: entry.value, headers), .json) }
         if let (total, found) = lines?.locate(in: entry.value) {
             let numbers = found.map { "\($0.numbers.lowerBound)-\($0.numbers.upperBound)" } ?? "*"
             headers.append(HTTPHeader(Self.linesHeader, "\(numbers)/\(total)"))
@@ -119,6 +128,28 @@ struct KeyReadHandler: HTTPHandler {
         }
         headers += [.contentType(type.mediaType), HTTPHeader("accept-ranges", "bytes")]
         body.withUnsafeBytes { call.respond(status, headers: headers, body: $0, &output) }
+    }
+
+    /// Returns the value at a singular path, or an array of the values at any other.
+    private static func select(_ path: JSONQuery, in document: [UInt8], _ headers: [HTTPHeader])
+        throws(HTTPProblem) -> ArraySlice<UInt8>
+    {
+        guard document.count <= Record.maxValueSize else {
+            throw HTTPProblem(
+                422, "too-large", "a path applies to at most \(Record.maxValueSize) decoded bytes")
+        }
+        do throws(SchemaViolation) {
+            let values = try path.select(from: document)
+            guard path.isSingular else {
+                var excerpt = JSONExcerpt(of: document)
+                try excerpt.append(array: values)
+                return excerpt.text[...]
+            }
+            if let value = values.first { return value }
+        } catch {
+            throw error.kind == .invalidJSON ? .notJSON : HTTPProblem(422, error.code, error.reason)
+        }
+        throw HTTPProblem(404, "path-not-found", "the path selects nothing", headers: headers)
     }
 
     /// Returns the range to serve; nil for HEAD, and if `If-Range` names another version.

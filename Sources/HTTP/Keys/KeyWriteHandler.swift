@@ -4,24 +4,28 @@ import GrepvineEngine
 import GrepvineReplication
 import GrepvineTransport
 
-/// The handler of PUT and DELETE for one key. A request with a precondition becomes an atomic
-/// command (rule C1), and any other an ordinary write.
+/// The handler of PUT, PATCH and DELETE for one key. A patch or a request with a precondition
+/// becomes an atomic command (rule C1), and any other an ordinary write.
 struct KeyWriteHandler: HTTPHandler {
     private var request: KeyRequest
     private let isDelete: Bool
+    private let isPatch: Bool
     private var requestedExpiration: Expiration?
     private var requestedType: ContentType?
     private var expiration = Expiration.never
     /// Whether an edit is reading the old value, whose type decides how the new one is checked.
     private var isReading = false
 
-    private var isConditional: Bool { !request.precondition.isEmpty }
+    static let patchType = "application/merge-patch+json"
+
+    private var isConditional: Bool { isPatch || !request.precondition.isEmpty }
     /// Whether the request changes an existing value, whose type and expiry then stay by default.
     private var isEdit: Bool { request.precondition.required != nil }
 
     init(_ call: HTTPCall) throws(HTTPProblem) {
         request = try KeyRequest(call)
         isDelete = call.request.method == "DELETE"
+        isPatch = call.request.method == "PATCH"
     }
 
     mutating func start(_ call: inout HTTPCall, _ node: inout Node, _ output: inout IOBuffer)
@@ -29,16 +33,17 @@ struct KeyWriteHandler: HTTPHandler {
     {
         // The outcome of a precondition reveals the version.
         let access: KeyAccess = isConditional ? .readWrite : .write
-        try call.authorize(
-            Operation(isDelete ? .delete : .set, keys: [(request.key.bytes, access)]), &node)
+        let rule: CommandRule = isPatch ? .json("json.merge", .write) : isDelete ? .delete : .set
+        try call.authorize(Operation(rule, keys: [(request.key.bytes, access)]), &node)
         if isConditional, request.level == .all {
-            throw .badRequest("a conditional write is decided by a quorum, so it cannot use ALL")
+            throw .badRequest("a quorum decides a conditional write or patch, so it cannot use ALL")
         }
         guard !isDelete else { return }
+        call.bodyLimit = node.context.limits.maxValueSize
+        guard !isPatch else { return try Self.checkPatch(call.request) }
         guard call.request.header("content-range") == nil else {
             throw .badRequest("a PUT replaces the whole value, so it cannot have a Content-Range")
         }
-        call.bodyLimit = node.context.limits.maxValueSize
         let header = try Self.expiration(call.request.header(KeyRequest.ttlHeader))
         requestedExpiration = try Self.expiration(call.text("ttl")) ?? header
         requestedType = call.request.header("content-type").flatMap(ContentType.init(mediaType:))
@@ -51,6 +56,11 @@ struct KeyWriteHandler: HTTPHandler {
         guard !isDelete else {
             call.submit(
                 isConditional ? conditional(AtomicCommand("del")) : .delete(key, level), &node)
+            return
+        }
+        guard !isPatch else {
+            let merge = AtomicCommand(AtomicCommand("json.merge", "$").arguments + [call.body])
+            call.submit(conditional(merge), &node)
             return
         }
         guard isEdit, requestedType == nil else { return try write(over: nil, &call, &node) }
@@ -117,9 +127,13 @@ struct KeyWriteHandler: HTTPHandler {
     {
         switch response {
         case .written(let receipt): return (receipt.version, receipt.existed)
+        case .atomic(.null, _) where request.precondition.isEmpty:
+            throw request.notFound(request.finish(.miss, &node))
         case .atomic(.null, _): throw unmetPrecondition(&node)
         case .atomic(.array(let replies), let version):
-            if case .error(let text)? = replies.last { throw .badRequest(text) }
+            if case .error(let text)? = replies.last {
+                throw isPatch ? Self.patchProblem(text, &node) : .badRequest(text)
+            }
             return (version, replies.first == .integer(1))
         default: throw HTTPProblem(unexpected: response)
         }
@@ -135,8 +149,35 @@ struct KeyWriteHandler: HTTPHandler {
     /// whether the key had a value.
     private func conditional(_ command: AtomicCommand) -> Request {
         let commands = [AtomicCommand("exists"), command]
-        return .atomic(
-            request.key, AtomicCommand(batching: commands, if: .meets(request.precondition)))
+        var precondition = request.precondition
+        // A patch of an expired or evicted key must not leave a part of a document.
+        if isPatch, precondition.required == nil { precondition.required = .any }
+        return .atomic(request.key, AtomicCommand(batching: commands, if: .meets(precondition)))
+    }
+
+    private static func checkPatch(_ request: HTTPRequest) throws(HTTPProblem) {
+        let type = request.header("content-type")?.prefix { $0 != ";" && $0 != " " }.lowercased()
+        guard type == patchType || type == "application/json" else {
+            throw HTTPProblem(
+                415, "unsupported-media-type", "the body must be \(patchType)",
+                headers: [HTTPHeader("accept-patch", patchType)])
+        }
+        guard request.header(KeyRequest.ttlHeader) == nil else {
+            throw .badRequest("a PATCH keeps the expiry, so it cannot have a lifetime")
+        }
+    }
+
+    /// Translates an error of JSON.MERGE at the root. Any that is not listed concerns a size.
+    private static func patchProblem(_ error: String, _ node: inout Node) -> HTTPProblem {
+        guard !error.hasPrefix("WRONGTYPE") else { return .notJSON }
+        for kind in [SchemaViolation.Kind.invalidJSON, .schema] {
+            let prefix = "ERR \(kind.rawValue): "
+            guard error.hasPrefix(prefix) else { continue }
+            node.context.metrics.httpKeys[.invalidDocument] += 1
+            return HTTPProblem(
+                422, kind.rawValue, error.dropFirst(prefix.count) + "; nothing was written")
+        }
+        return HTTPProblem(413, "too-large", String(error.dropFirst("ERR ".count)))
     }
 
     private static func expiration(_ text: String?) throws(HTTPProblem) -> Expiration? {

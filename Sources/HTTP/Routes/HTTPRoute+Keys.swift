@@ -3,7 +3,7 @@ import GrepvineJSON
 
 extension HTTPRoute {
     /// The routes that read, write and list keys (design decision 0079).
-    static let keys = [listKeys, getKey, putKey, deleteKey, describeFolder]
+    static let keys = [listKeys, getKey, putKey, patchKey, deleteKey, describeFolder]
 
     private static let keyPath = "/v1/keys/{key}"
 
@@ -29,26 +29,31 @@ extension HTTPRoute {
             .query(
                 "lines", .string(matching: "^0*[1-9][0-9]*(-(0*[1-9][0-9]*)?)?$"),
                 "A range of lines, such as 10-20, 10- or 10. The first line is 1."),
+            .query(
+                "path", .string,
+                "A JSON path (RFC 9535). A singular one returns its value, any other an array."),
             .query("decode", .flag, "Returns the decoded text of a string or a collection."),
             .header("Range", .string, "One range of bytes. Any other value is ignored."),
             .header("If-Range", .string, "Ignores Range unless the value has this entity tag."),
         ],
         responses: [
             OpenAPIResponse(
-                200, "The value, or the requested lines.", content: KeySchemas.value,
+                200, "The value, or the requested lines or path.", content: KeySchemas.value,
                 headers: KeySchemas.readHeaders),
             OpenAPIResponse(
                 206, "The requested bytes.", content: KeySchemas.value,
                 headers: KeySchemas.readHeaders),
             OpenAPIResponse(
                 304, "If-None-Match lists the version.", headers: KeySchemas.readHeaders),
-            .problem(404, "The key does not exist.", headers: KeySchemas.staleHeader),
+            .problem(404, "The key or the path does not exist.", headers: KeySchemas.readHeaders),
             .problem(
-                409, "The key holds a collection, and decode is off or lost to writes.",
+                409,
+                "The key holds a collection, and decode is off or lost to writes;"
+                    + " or there is a path, and the value is not JSON.",
                 headers: KeySchemas.readHeaders),
             .problem(412, "If-Match does not list the version.", headers: KeySchemas.readHeaders),
             .problem(416, "The range selects nothing.", headers: KeySchemas.readHeaders),
-            .problem(422, "The value cannot be decoded."),
+            .problem(422, "The value cannot be decoded, or the path exceeds a limit."),
         ], handler: { (call) throws(HTTPProblem) in try KeyReadHandler(call) })
 
     private static let putKey = HTTPRoute(
@@ -69,6 +74,21 @@ extension HTTPRoute {
             .problem(422, "The value is not valid JSON, or violates the schema of its prefix."),
         ] + KeySchemas.writeProblems,
         handler: { (call) throws(HTTPProblem) in try KeyWriteHandler(call) })
+
+    private static let patchKey = HTTPRoute(
+        method: "PATCH", path: keyPath, name: "patchKey",
+        summary: "Change members of a JSON document with a merge patch (RFC 7396)",
+        permission: .checkedByHandler, body: .buffered(limit: 16 << 20), waitsForCapacity: true,
+        parameters: KeySchemas.common,
+        requestBody: [KeyWriteHandler.patchType: .any, "application/json": .any],
+        responses: [
+            OpenAPIResponse(204, "The patch is applied.", headers: KeySchemas.writeHeaders),
+            .problem(404, "The key does not exist."),
+            .problem(409, "The value is not JSON, or the write lost to concurrent writes."),
+            .problem(412, "The precondition does not hold; nothing was written."),
+            .problem(413, "The patch or its result is too large."),
+            .problem(422, "The patch is not valid JSON, or its result violates the schema."),
+        ], handler: { (call) throws(HTTPProblem) in try KeyWriteHandler(call) })
 
     private static let deleteKey = HTTPRoute(
         method: "DELETE", path: keyPath, name: "deleteKey", summary: "Delete a key",

@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 package import GrepvineDistCore
+import GrepvineSearch
 package import GrepvineStorage
 import GrepvineTransport
 
@@ -423,7 +424,8 @@ package struct Proposer {
         let batch = round.batch
         var commandContext = AtomicCommand.Context(
             now: context.now.wall, maxValueSize: context.clusterMaxValueSize, version: version,
-            maxReplySize: context.limits.maxReplySize
+            maxReplySize: context.limits.maxReplySize, rules: context.prefixRules,
+            pathType: JSONQuery.self
         ).on(key)
         let before = value
         var missingChunks = StoredValue.MissingChunkCollector(value)

@@ -26,7 +26,7 @@ extension LocalReplica {
         for part in command.batchedCommands ?? [command] {
             size = max(size, workSize(of: part, on: key))
         }
-        return command.isScript || size > TimeSlice.quickSize
+        return command.isScript || command.hasComplexPath || size > TimeSlice.quickSize
     }
 
     /// Returns whether a command would pad its string by more than this replica can store.

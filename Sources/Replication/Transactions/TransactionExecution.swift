@@ -1,5 +1,6 @@
 import GrepvineDataTypes
 import GrepvineDistCore
+import GrepvineSearch
 
 /// The result of executing a transaction once on values that have been read.
 struct TransactionExecution {
@@ -49,7 +50,8 @@ extension TransactionCoordinator {
             AtomicCommand.Context(
                 now: context.now.wall, microseconds: context.nextMicroseconds(),
                 maxValueSize: context.clusterMaxValueSize,
-                maxReplySize: context.limits.maxReplySize))
+                maxReplySize: context.limits.maxReplySize, rules: context.prefixRules,
+                pathType: JSONQuery.self))
         working.permissions = transaction.permissions
         working.receivers = run.receivers.byChannel
         working.meter = RunMeter(

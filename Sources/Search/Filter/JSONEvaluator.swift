@@ -26,6 +26,8 @@ final class JSONEvaluator {
     private let isFields: Bool
     private let embedded: EmbeddedDocuments
     private var work = 0
+    /// The number of queries of one command that divide the limit on work between them.
+    var shares = 1
     /// The number of nodes in `absoluteResults` and in the lists of the segments in progress.
     private var heldNodes = 0
     /// The nodes of each query that begins with `$`, which a filter would select for every child.
@@ -59,7 +61,7 @@ final class JSONEvaluator {
     private func charge(_ bytes: Int = 0) throws(Untestable) {
         work += bytes + Self.workPerStep
         let allowance = Self.minWork + Self.workPerByte * (root.size + embedded.size)
-        guard work <= min(allowance, Self.maxWork) else { throw Untestable() }
+        guard work * shares <= min(allowance, Self.maxWork) else { throw Untestable() }
     }
 
     private func hold(_ count: Int) throws(Untestable) {

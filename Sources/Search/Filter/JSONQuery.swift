@@ -1,7 +1,7 @@
 import GrepvineDocuments
 
 /// A JSONPath query of RFC 9535, such as `$.items[?@.price > 10].name`.
-package struct JSONQuery: Sendable {
+package struct JSONQuery: JSONLocator {
     struct Segment: Sendable {
         let selectors: [Selector]
         /// Whether the selectors also apply to all descendants of a node (`..`).
@@ -66,8 +66,11 @@ package struct JSONQuery: Sendable {
 
     /// Returns the positions of the selected values in the order of the RFC; they may repeat and
     /// nest. No selector steps into a string. Returns nil for invalid JSON or at the work limit.
-    package func ranges(in document: UnsafeRawBufferPointer) -> [Range<Int>]? {
+    package func ranges(in document: UnsafeRawBufferPointer, sharingWorkAmong count: Int = 1)
+        -> [Range<Int>]?
+    {
         guard let evaluator = unsafe JSONEvaluator(document, entering: .none) else { return nil }
+        evaluator.shares = count
         var ranges: [Range<Int>] = []
         let isFound = evaluator.forEachNode(of: self) { node in
             if let range = unsafe node.range(in: document) { ranges.append(range) }

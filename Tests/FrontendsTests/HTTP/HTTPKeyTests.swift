@@ -115,6 +115,53 @@ struct HTTPKeyTests {
             http.call(line, ["If-Match: *", "Content-Type: text/csv"], body: "{").status == 204)
     }
 
+    private static let patchType = "Content-Type: application/merge-patch+json"
+
+    @Test("a patch changes an existing document, and keeps its type and expiry")
+    func patch() throws {
+        func status(_ body: String, _ headers: String...) -> Int? {
+            http.call("PATCH /v1/keys/a", [Self.patchType] + headers, body: body).status
+        }
+        #expect([status("{}"), status("{}", "If-Match: *")] == [404, 412])
+        http.call("PUT /v1/keys/a?ttl=1h", ["Content-Type: text/plain"], body: #"{"a": 1.0}"#)
+        let old = http.get("/v1/keys/a")
+        let match = "If-Match: " + (try #require(old[header: "etag"]))
+        #expect([status(#"{"b":2}"#, match), status("1", match), status("{")] == [204, 412, 422])
+        #expect(http.call("PATCH /v1/keys/a", body: "1").status == 415)
+        let new = http.get("/v1/keys/a")
+        #expect(new.body == #"{"a": 1.0,"b":2}"# && new[header: "grepvine-ttl"] != nil)
+        #expect(new[header: "content-type"] == old[header: "content-type"])
+        http.call("PUT /v1/keys/a", body: "text")
+        #expect(status("{}") == 409 && http.get("/v1/keys/a?path=$").status == 409)
+    }
+
+    @Test("a singular path returns its value, and any other an array")
+    func paths() {
+        http.call("PUT /v1/keys/a", body: #"{"a": [1, 2]}"#)
+        #expect(http.get("/v1/keys/a?path=$.a").body == "[1, 2]")
+        #expect(http.get("/v1/keys/a?path=$..a").body == "[[1, 2]]")
+        #expect(http.get("/v1/keys/a?path=$.b").status == 404)
+        #expect(http.get("/v1/keys/a?path=a").status == 400)
+    }
+
+    @Test("patches and JSON commands obey the rule of their prefix, also in a transaction")
+    func editRules() {
+        func run(_ words: String...) -> String { redis.send(TestRedisClient.command(words)) }
+        var settings = ClusterSettings()
+        let schema = #"{"required":["id"],"properties":{"n":{"default":7}}}"#
+        let rule = PrefixRule(lifetime: .limited(.seconds(60)), validation: .schema(schema))
+        settings.rules[Array("r/".utf8).hexadecimal] = rule.encoded
+        test.node.context.prefixRules = PrefixRules(settings)
+        #expect(run("JSON.SET", "r/a", "$", #"{"id":1}"#) == "+OK\r\n")
+        #expect(run("TTL", "r/a") == ":60\r\n")
+        let refused = http.call("PATCH /v1/keys/r/a", [Self.patchType], body: #"{"id":null}"#)
+        #expect(refused.status == 422)
+        _ = (run("MULTI"), run("JSON.DEL", "r/a", "$.id"), run("SET", "other", "1"))
+        #expect(run("EXEC").hasPrefix("*2\r\n-ERR schema-violation: /id"))
+        _ = run("HELLO", "3")
+        #expect(run("JSON.NUMINCRBY", "r/a", "$.*", "1") == "*2\r\n:2\r\n:8\r\n")
+    }
+
     @Test("the rules of a prefix give a lifetime and check the document")
     func rules() {
         var settings = ClusterSettings()

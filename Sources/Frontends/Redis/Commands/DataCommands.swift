@@ -68,10 +68,12 @@ enum DataCommands {
             let command =
                 arguments.count == 2
                 ? withoutArguments : AtomicCommand(named: withoutArguments.arguments[0], arguments)
+            // Only a round gives a complex path its own time slice.
             // A tracked read fetches the root first, and is repeated if it needs chunks.
             let needsPaxos =
-                readsElements && !client.state.cachesReply
-                && node.mayBeChunked(arguments[1], readBy: client.id)
+                command.hasComplexPath
+                || readsElements && !client.state.cachesReply
+                    && node.mayBeChunked(arguments[1], readBy: client.id)
             client.submit(
                 PendingCommand(
                     needsPaxos ? .atomic(command, key: 1) : .get,

@@ -18,6 +18,10 @@ struct SourceKey: Sendable {
     /// The estimated size in bytes until the key is read, and then the size of its value.
     var size = 0
     var content = Content.gone
+
+    /// Whether the key is a document of RedisJSON or valkey-json, whose dumps only they can read.
+    var isJSON: Bool { type == "ReJSON-RL" }
+    var readCommand: String { isJSON ? "JSON.GET" : "DUMP" }
 }
 
 /// Reads all keys of one Redis server with SCAN and DUMP, in batches of bounded size. Its calls
@@ -76,7 +80,7 @@ final class SourceScanner: @unchecked Sendable {
         for var key in found.prefix(min(requested, options.batchSize))
         where bytes < Self.maxBatchBytes && self.connection != nil {
             do {
-                key.content = try receiveContent(from: connection)
+                key.content = try receiveContent(of: key, from: connection)
             } catch  where error.kind == .tooLarge {
                 key.content = tooLarge
                 disconnect()
@@ -151,14 +155,14 @@ final class SourceScanner: @unchecked Sendable {
         for key in found where bytes < Self.maxBatchBytes {
             connection.send("MULTI")
             connection.send(initial.hasAbsoluteExpiry ? "PEXPIRETIME" : "PTTL", [key.name])
-            connection.send("DUMP", [key.name])
+            connection.send(key.readCommand, [key.name])
             connection.send("EXEC")
             bytes += key.size
             requested += 1
         }
     }
 
-    private func receiveContent(from connection: SourceConnection)
+    private func receiveContent(of key: SourceKey, from connection: SourceConnection)
         throws(SourceError) -> SourceKey.Content
     {
         let start = try connection.receive()
@@ -175,10 +179,11 @@ final class SourceScanner: @unchecked Sendable {
         if replies.count == 2, replies[1] == .null { return .gone }
         guard replies.count == 2, case .integer(let time) = replies[0],
             case .bulk(let payload) = replies[1]
-        else { throw SourceError(reply: result, to: "DUMP") }
+        else { throw SourceError(reply: result, to: key.readCommand) }
         // Before version 7, a key can expire within a transaction.
         guard time >= -1 else { return .gone }
-        return decode(payload, expiry: time == -1 ? nil : expiry(time))
+        guard !key.isJSON || payload.count <= options.maxKeySize else { return tooLarge }
+        return decode(payload, isJSON: key.isJSON, expiry: time == -1 ? nil : expiry(time))
     }
 
     private func expiry(_ time: Int64) -> WallTime {
@@ -187,9 +192,12 @@ final class SourceScanner: @unchecked Sendable {
         return WallTime(milliseconds: overflows ? .max : sum)
     }
 
-    private func decode(_ payload: [UInt8], expiry: WallTime?) -> SourceKey.Content {
+    private func decode(_ payload: [UInt8], isJSON: Bool, expiry: WallTime?) -> SourceKey.Content {
         do {
-            var value = try RedisDump.decode(payload, maxSize: options.maxKeySize)
+            var value =
+                isJSON
+                ? StoredValue(payload, .json)
+                : try RedisDump.decode(payload, maxSize: options.maxKeySize)
             value.cacheEncoding()
             value.expiry = expiry
             return value.unexpired(at: SystemClock.wall()).map { .value($0) } ?? .gone

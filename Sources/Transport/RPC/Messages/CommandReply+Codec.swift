@@ -15,6 +15,7 @@ private enum ReplyTag: UInt8 {
     case set = 9
     case double = 10
     case streams = 11
+    case byProtocol = 12
 }
 
 extension MsgpackWriter {
@@ -34,6 +35,7 @@ extension MsgpackWriter {
         case .pairs(let replies): write(replies, .pairs)
         case .streams(let replies): write(replies, .streams)
         case .set(let replies): write(replies, .set)
+        case .byProtocol: write(reply.elements, .byProtocol)
         case .double(let number):
             write(UInt64(ReplyTag.double.rawValue))
             write(number.bitPattern)
@@ -88,6 +90,10 @@ extension MsgpackReader {
         case .pairs: return .pairs(try readReplies(depth))
         case .streams: return .streams(try readReplies(depth))
         case .set: return .set(try readReplies(depth))
+        case .byProtocol:
+            let forms = try readReplies(depth)
+            guard forms.count == 2 else { throw .invalid("a command reply") }
+            return .byProtocol(resp2: forms[0], resp3: forms[1])
         }
     }
 

@@ -1,0 +1,189 @@
+import GrepvineJSON
+
+/// A pass over a JSON text that changes some of its values and copies all other bytes
+/// (docs/design/json-commands.md).
+package struct JSONEditor {
+    package enum Edit {
+        /// The new value must be valid JSON.
+        case replace([UInt8])
+        /// Appends a member to an object that has none of this name.
+        case insert(name: [UInt8], value: [UInt8])
+        case merge(MergePatch)
+        /// Removes a member or an element. The root cannot be removed.
+        case remove
+    }
+
+    /// The limit on the values that a path selects, and on the members that one pass merges.
+    static let maxValues = 250_000
+
+    private var reader: SchemaReader
+    /// The edits that have not been reached, by the offset at which their value starts.
+    private var edits: ArraySlice<(key: Int, value: Edit)>
+    private let maxSize: Int
+    /// The changed text up to the position `copied` of the original.
+    private var output: [UInt8] = []
+    private var copied = 0
+    private var editCount = 0
+    private var mergedCount = 0
+    /// The names of the removed members, by the offset of their object.
+    private var removedNames: [Int: Set<[UInt8]>] = [:]
+
+    /// Returns the edited text and the number of edits made. An edit within another is left out.
+    ///
+    /// - Parameters:
+    ///   - edits: The edits by the offset at which their value starts.
+    ///   - maxSize: The limit on the result, in bytes.
+    package static func apply(_ edits: [Int: Edit], to text: [UInt8], maxSize: Int)
+        throws(SchemaViolation) -> (text: [UInt8], count: Int)
+    {
+        var editor = Self(
+            reader: try SchemaReader(text, maxDepth: DocumentSchema.maxDocumentDepth),
+            edits: edits.sorted { $0.key < $1.key }[...], maxSize: maxSize)
+        var second = editor
+        try editor.editRoot()
+        guard !editor.removedNames.isEmpty else { return (editor.output, editor.editCount) }
+        // A removed member must not uncover an earlier one of the same name.
+        second.removedNames = editor.removedNames
+        try second.editRoot()
+        return (second.output, editor.editCount)
+    }
+
+    private mutating func editRoot() throws(SchemaViolation) {
+        let stays = try editValue()
+        precondition(stays, "the root cannot be removed")
+        try reader.finish()
+        try cut(reader.offset..<reader.offset)
+    }
+
+    /// Reads the next value, and returns whether it stays.
+    private mutating func editValue() throws(SchemaViolation) -> Bool {
+        let start = reader.valueStart
+        while let next = edits.first, next.key < start { edits.removeFirst() }
+        guard let (offset, edit) = edits.first else { return try skipValue(keeping: true) }
+        guard offset == start else {
+            let removesMembers = if case .remove = edit { reader.isAtObject } else { false }
+            try editItems { (editor) throws(SchemaViolation) in
+                try removesMembers ? editor.editMember(of: start) : editor.editValue()
+            }
+            return true
+        }
+        editCount += 1
+        switch edit {
+        case .remove: return try skipValue(keeping: false)
+        case .merge(let patch): try merge(patch)
+        case .replace(let value):
+            try cut(try reader.readValue())
+            try write(value)
+        case .insert(let name, let value):
+            let (end, isEmpty) = try editItems { (editor) throws(SchemaViolation) in
+                try editor.skipValue(keeping: true)
+            }
+            try cut(end..<end)
+            let quoted = JSONWriter.quoted(String(decoding: name, as: UTF8.self))
+            try write("\(isEmpty ? "" : ",")\(quoted):".utf8)
+            try write(value)
+        }
+        return true
+    }
+
+    private mutating func editMember(of object: Int) throws(SchemaViolation) -> Bool {
+        let name = reader.string
+        if removedNames[object]?.contains(name) == true { return try skipValue(keeping: false) }
+        let stays = try editValue()
+        if !stays { removedNames[object, default: []].insert(name) }
+        return stays
+    }
+
+    private mutating func skipValue(keeping stays: Bool) throws(SchemaViolation) -> Bool {
+        try reader.skipValue()
+        return stays
+    }
+
+    /// Reads the next value. For each of its members or elements, `keeps` reads the value and
+    /// decides whether the item stays.
+    ///
+    /// - Returns: The position at which to append an item, and whether none has stayed.
+    @discardableResult
+    private mutating func editItems(_ keeps: (inout Self) throws(SchemaViolation) -> Bool)
+        throws(SchemaViolation) -> (end: Int, isEmpty: Bool)
+    {
+        let token = try reader.nextValue()
+        var (end, isEmpty) = (reader.offset, true)
+        guard token == .object || token == .array else { return (end, isEmpty) }
+        // A removed item takes the comma before it along, but the first takes the one after it.
+        var removedFirst: Int?
+        while try token == .object ? reader.nextMember() : reader.nextElement() {
+            let start = token == .object ? reader.range.lowerBound : reader.offset
+            if let first = removedFirst.take() { try cut(first..<start) }
+            if try keeps(&self) {
+                isEmpty = false
+            } else if isEmpty {
+                removedFirst = start
+            } else {
+                try cut(end..<reader.offset)
+            }
+            end = reader.offset
+        }
+        if let removedFirst { try cut(removedFirst..<end) }
+        return (end, isEmpty)
+    }
+
+    /// Applies a patch to the next value (RFC 7396 §2).
+    private mutating func merge(_ patch: MergePatch) throws(SchemaViolation) {
+        guard patch.replacement == nil, reader.isAtObject else {
+            try cut(try reader.readValue())
+            return try write(patch)
+        }
+        var found: Set<Int> = []
+        let (end, isEmpty) = try editItems { (editor) throws(SchemaViolation) in
+            guard let position = patch.positions[editor.reader.string] else {
+                return try editor.skipValue(keeping: true)
+            }
+            found.insert(position)
+            let member = patch.members[position].patch
+            guard !member.isNull else { return try editor.skipValue(keeping: false) }
+            try editor.merge(member)
+            return true
+        }
+        try cut(end..<end)
+        try writeMembers(of: patch, except: found, isFirst: isEmpty)
+    }
+
+    /// Writes the result of a patch whose target is not an object.
+    private mutating func write(_ patch: MergePatch) throws(SchemaViolation) {
+        if let value = patch.replacement { return try write(value) }
+        try write("{".utf8)
+        try writeMembers(of: patch, except: [], isFirst: true)
+        try write("}".utf8)
+    }
+
+    private mutating func writeMembers(of patch: MergePatch, except found: Set<Int>, isFirst: Bool)
+        throws(SchemaViolation)
+    {
+        mergedCount += patch.members.count
+        guard mergedCount <= Self.maxValues else { throw MergePatch.tooLarge }
+        var isFirst = isFirst
+        for (position, member) in patch.members.enumerated()
+        where !member.patch.isNull && !found.contains(position) {
+            if !isFirst { try write(",".utf8) }
+            isFirst = false
+            try write(member.name)
+            try write(":".utf8)
+            try write(member.patch)
+        }
+    }
+
+    /// Copies the original up to a range, and leaves the range out.
+    private mutating func cut(_ range: Range<Int>) throws(SchemaViolation) {
+        try write(reader.bytes[copied..<range.lowerBound])
+        copied = range.upperBound
+    }
+
+    private mutating func write(_ bytes: some Collection<UInt8>) throws(SchemaViolation) {
+        guard output.count + bytes.count <= maxSize else {
+            throw SchemaViolation(
+                .tooLarge, "the document would exceed \(maxSize) bytes (max-value-size)")
+        }
+        output += bytes
+    }
+}
