@@ -10,6 +10,7 @@ struct LineFinder: Sendable {
         case exact(Prefilter)
         case prefiltered(Prefilter)
         case automaton
+        case list(LiteralList)
     }
 
     private(set) var strategy: Strategy
@@ -24,8 +25,8 @@ struct LineFinder: Sendable {
     private let maxMatchLength: Int?
     /// Whether the pattern has no look-around assertions, so that a match does not depend on the
     /// surrounding bytes.
-    let hasNoAssertions: Bool
-    let significantEscapes: SignificantEscapes
+    private(set) var hasNoAssertions: Bool
+    private(set) var significantEscapes: SignificantEscapes
     private let automaton: GlushkovNFA
     /// The lazy DFA, or nil if the search strategy never needs it.
     private var dfa: LazyDFA?
@@ -81,9 +82,15 @@ struct LineFinder: Sendable {
     }
 
     init(_ query: GrepQuery) throws(PatternError) {
+        let list = query.hasLongPattern ? LiteralList(query) : nil
+        // Beside a list, the automaton matches nothing.
         try self.init(
-            PatternParser.syntax(of: query), endsLinesWithCRLF: query.options.endsLinesWithCRLF,
+            list == nil ? PatternParser.syntax(of: query) : .scalars(.none),
+            endsLinesWithCRLF: query.options.endsLinesWithCRLF,
             hasFilter: query.filter.examinesContent)
+        guard let list else { return }
+        (strategy, choices, hasNoAssertions) = (.list(list), [], list.looks.start.isEmpty)
+        significantEscapes = SignificantEscapes(.scalars(.all))
     }
 
     /// Creates a finder of the lines that match any of several patterns.
@@ -175,6 +182,9 @@ struct LineFinder: Sendable {
                 ?? .none
         case .prefiltered: return unsafe stepByPrefilter(in: bytes, from: start)
         case .automaton: return unsafe stepByAutomaton(in: bytes, from: start)
+        case .list(let list):
+            return unsafe list.first(in: bytes, from: start, &poller).map { .match($0.lowerBound) }
+                ?? .none
         }
     }
 
@@ -308,6 +318,15 @@ struct LineFinder: Sendable {
             while let offset = unsafe scanner.first(in: bytes, from: index, to: end) {
                 spans.append(offset - start..<offset - start + scanner.length)
                 index = offset + scanner.length
+            }
+            return
+        }
+        if case .list(let list) = strategy {
+            let line = unsafe UnsafeRawBufferPointer(rebasing: bytes[start..<end])
+            var index = 0
+            while let match = unsafe list.first(in: line, from: index, &poller) {
+                spans.append(match)
+                index = match.upperBound
             }
             return
         }

@@ -10,7 +10,7 @@ extension LineMatcher {
         switch finder.strategy {
         case .exact(let prefilter), .prefiltered(let prefilter):
             query.requiresMatchingLine ? prefilter : nil
-        case .everyLine, .automaton: nil
+        case .everyLine, .automaton, .list: nil
         }
     }
 

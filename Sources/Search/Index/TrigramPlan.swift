@@ -41,7 +41,7 @@ package struct TrigramPlan: Sendable {
     package init(_ query: GrepQuery) throws(PatternError) {
         target = query.target
         let clauses =
-            query.requiresMatchingLine && target != .keys
+            query.requiresMatchingLine && target != .keys && !query.hasLongPattern
             ? RequiredStrings(try PatternParser.syntax(of: query)).usableClauses : []
         lineClauses = Array(
             clauses.sorted { Self.cost($0) < Self.cost($1) }.prefix(Self.maxClauses))

@@ -20,6 +20,8 @@ package struct PatternError: Error, Hashable, Sendable, CustomStringConvertible 
 enum PatternLimits {
     /// The maximum length of a pattern, in bytes.
     static let maxLength = 4096
+    /// The maximum length of a `LiteralList` in bytes, with which it fits into a system record.
+    static let maxListLength = 1_000_000
     /// The maximum count in a repetition such as `x{n,m}`.
     static let maxRepetition = 1000
     /// The maximum nesting depth of groups, character classes and repetitions.

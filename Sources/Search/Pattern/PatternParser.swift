@@ -37,19 +37,19 @@ struct PatternParser {
     /// Parses a query's pattern and applies the query's options to the syntax tree.
     static func syntax(of query: GrepQuery) throws(PatternError) -> RegexAST {
         let options = query.options
-        guard query.pattern.utf8.count <= PatternLimits.maxLength else {
+        guard !query.hasLongPattern else {
             throw PatternError(
                 "pattern is \(query.pattern.utf8.count) bytes, the limit is "
-                    + "\(PatternLimits.maxLength)", at: 0)
+                    + "\(PatternLimits.maxLength), or \(PatternLimits.maxListLength) for a list of"
+                    + " fixed strings of which none is empty", at: 0)
         }
         var parser = PatternParser(query.pattern, ignoringCase: options.ignoresCase)
         parser.flags.endsLinesWithCRLF = options.endsLinesWithCRLF
         let syntax = options.isLiteral ? try parser.literal() : try parser.pattern()
         let needsNoPattern = query.filter.examinesContent || query.grouping != nil
         guard options.wholeWords, !(needsNoPattern && query.pattern.isEmpty) else { return syntax }
-        // Serialisers put bytes that are not UTF-8 right beside a string.
-        let rule: LookAroundSet = query.target == .rawValues ? [] : .invalidEndsWords
-        return .concatenation([.look([.wordStart, rule]), syntax, .look([.wordEnd, rule])])
+        let (start, end) = query.wordAssertions
+        return .concatenation([.look(start), syntax, .look(end)])
     }
 
     /// The syntax tree of `$`, which in CRLF mode includes an optional carriage return.
@@ -293,4 +293,16 @@ extension PatternParser {
     func isDigit(_ scalar: Unicode.Scalar) -> Bool { ("0"..."9").contains(scalar) }
 
     func failure(_ message: String) -> PatternError { PatternError(message, at: next) }
+}
+
+extension GrepQuery {
+    /// Whether the pattern is too long for a syntax tree, and is valid only as a `LiteralList`.
+    var hasLongPattern: Bool { pattern.utf8.count > PatternLimits.maxLength }
+
+    /// The assertions that `-w` puts around the pattern.
+    var wordAssertions: (start: LookAroundSet, end: LookAroundSet) {
+        // Serialisers put bytes that are not UTF-8 right beside a string.
+        let rule: LookAroundSet = target == .rawValues ? [] : .invalidEndsWords
+        return ([.wordStart, rule], [.wordEnd, rule])
+    }
 }

@@ -74,7 +74,7 @@ package struct PatternSet: Sendable {
 
     /// Adds a query and returns its number, which is the lowest one not in use.
     package mutating func insert(_ query: GrepQuery) throws(PatternError) -> Int {
-        let syntax = try PatternParser.syntax(of: query)
+        let syntax = query.hasLongPattern ? .empty : try PatternParser.syntax(of: query)
         var member = Member(requirements: Self.requirements(of: query, syntax))
         let number = members.firstIndex { $0 == nil } ?? members.count
         if number == members.count {

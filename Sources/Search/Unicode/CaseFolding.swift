@@ -26,6 +26,14 @@ enum CaseFolding {
         return ranges.count == set.ranges.count ? set : ScalarSet(ranges)
     }
 
+    /// Returns the lowest of a scalar's case variants.
+    static func least(_ scalar: UInt32) -> UInt32 {
+        guard scalar >= 0x80 else { return (0x61...0x7a).contains(scalar) ? scalar - 0x20 : scalar }
+        let index = firstOrbit(atOrAfter: scalar)
+        return index < orbits.count && orbits[index].scalar == scalar
+            ? orbits[index].equals[0] : scalar
+    }
+
     private static func firstOrbit(atOrAfter scalar: UInt32) -> Int {
         orbits.indices.partitionPoint { orbits[$0].scalar < scalar }
     }

@@ -95,8 +95,10 @@ struct GrepCommandOptions {
         var patterns = values.texts("regexp")
         let changesKeys = values.toggle("delete") || values.optionalDuration("expire") != nil
         for path in values.rawValues("file") {
+            // Any line can have a byte order mark, because files may have been concatenated.
             let lines = try console.readFile(path == "-" ? "/dev/stdin" : path).split(
-                separator: .lineFeed, omittingEmptySubsequences: false)
+                separator: .lineFeed, omittingEmptySubsequences: false
+            ).map { $0.starts(with: "\u{feff}".utf8) ? $0.dropFirst(3) : $0 }
             if changesKeys, values.toggle("invert-match"), lines.allSatisfy({ $0.isEmpty }) {
                 throw CommandError(
                     "\(path) is empty, so with -v it protects no document; nothing was changed")
